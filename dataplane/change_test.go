@@ -49,6 +49,7 @@ var changes = map[string]func(r *rand.Rand, v *spec.View){
 	"endpoint away": func(r *rand.Rand, v *spec.View) {
 		v.Away, v.Endpoints = append(v.Away, v.Endpoints[0]), v.Endpoints[1:]
 	},
+	"level":        func(_ *rand.Rand, v *spec.View) { v.Level = 7 - v.Level },
 	"sandbox goes": func(_ *rand.Rand, v *spec.View) { v.Sandboxes = v.Sandboxes[1:] },
 	"sandbox":      func(r *rand.Rand, v *spec.View) { one(r, v.Sandboxes).DNSPort++ },
 	"sandbox moves": func(r *rand.Rand, v *spec.View) {

@@ -34,7 +34,7 @@ func (v *View) Changes(was *View) Change {
 	}
 	var c Change
 	if v.Self != was.Self || v.Instance != was.Instance || v.Complete != was.Complete || v.Underlay != was.Underlay ||
-		v.Encryption != was.Encryption || v.EncryptAll != was.EncryptAll {
+		v.Encryption != was.Encryption || v.EncryptAll != was.EncryptAll || v.Level != was.Level {
 		c |= ChangedSelf
 	}
 	if !slices.Equal(v.Peers, was.Peers) || !slices.Equal(v.Agents, was.Agents) || !v.Labels.Equal(was.Labels) {
