@@ -164,7 +164,12 @@ type docker struct {
 }
 
 // dockerd starts Docker's daemon, with the image.
-func dockerd(dir, image string) (d docker, err error) {
+func dockerd(dir, image string) (docker, error) {
+	return dockerdIn(dir, image, []string{"unshare", "-n"}, "--iptables=false --ip6tables=false")
+}
+
+// dockerdIn starts the daemon with flags, by a command that gives it a network namespace.
+func dockerdIn(dir, image string, enter []string, flags string) (d docker, err error) {
 	for _, p := range []string{"dockerd", "docker"} {
 		if _, err := exec.LookPath(p); err != nil {
 			return d, fmt.Errorf("%s is not installed (scripts/setup bench)", p)
@@ -177,8 +182,8 @@ func dockerd(dir, image string) (d docker, err error) {
 	defer log.Close()
 	d.socket = filepath.Join(dir, "docker.sock")
 	// With the process namespace all that runs in it ends.
-	script := fmt.Sprintf(`mount -t tmpfs tmpfs /run && ip link set lo up && exec dockerd --data-root %[1]s/data --exec-root /run/docker --pidfile /run/docker.pid -H unix://%[1]s/docker.sock --iptables=false --ip6tables=false`, dir)
-	cmd := exec.Command("unshare", "-m", "-n", "-p", "-f", "--kill-child", "--mount-proc", "--propagation", "private", "sh", "-c", script)
+	script := fmt.Sprintf(`mount -t tmpfs tmpfs /run && ip link set lo up && exec dockerd --data-root %[1]s/data --exec-root /run/docker --pidfile /run/docker.pid -H unix://%[1]s/docker.sock %[2]s`, dir, flags)
+	cmd := exec.Command(enter[0], slices.Concat(enter[1:], []string{"unshare", "-m", "-p", "-f", "--kill-child", "--mount-proc", "--propagation", "private", "sh", "-c", script})...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), "HTTP_PROXY=", "HTTPS_PROXY=", "http_proxy=", "https_proxy=")
 	if err := cmd.Start(); err != nil {

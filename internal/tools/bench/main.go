@@ -35,6 +35,7 @@ type bench struct {
 	rounds             int
 	seconds            int
 	fastPath           string
+	compare            bool
 }
 
 func main() {
@@ -44,8 +45,9 @@ func main() {
 	flag.StringVar(&b.dataPath, "data-path", "nft", "ipvs or nft")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each traffic variant")
 	flag.IntVar(&b.seconds, "seconds", 2, "length of one measurement")
-	onlyOverlay := flag.Bool("overlay", false, "measure traffic between nodes alone, in short samples, beside plain VXLAN, alone and with a bridge")
-	flag.StringVar(&b.fastPath, "fast-path", "auto", "with -overlay: the agents' --fast-path, auto or off")
+	onlyOverlay := flag.Bool("overlay", false, "measure traffic between nodes alone, in short samples, beside plain VXLAN, alone and with a bridge, and Docker's overlay")
+	flag.StringVar(&b.fastPath, "fast-path", "auto", "with -overlay: the agents' --fast-path, auto, network or off")
+	flag.BoolVar(&b.compare, "compare", true, "with -overlay: measure plain VXLAN and Docker's overlay, too")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
 	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,500,2000")
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")

@@ -13,13 +13,20 @@ import (
 	"time"
 )
 
-// place is where a client or a server runs: a network namespace.
+// place is where a client or a server runs: a network namespace, by name or by path.
 type place string
+
+func (p place) path() string {
+	if filepath.IsAbs(string(p)) {
+		return string(p)
+	}
+	return "/run/netns/" + string(p)
+}
 
 // command runs a program with real-time priority, so that other work on the machine disturbs it
 // little.
 func (p place) command(args ...string) *exec.Cmd {
-	return exec.Command("ip", append([]string{"netns", "exec", string(p), "chrt", "-r", "5"}, args...)...)
+	return exec.Command("nsenter", append([]string{"--net=" + p.path(), "chrt", "-r", "5"}, args...)...)
 }
 
 func (p place) run(args ...string) (string, error) {
@@ -74,12 +81,23 @@ func (b *bench) overlay() (err error) {
 	if err != nil {
 		return err
 	}
-	err = b.others()
-	defer func() { err = errors.Join(err, b.removeOthers()) }()
-	if err != nil {
-		return err
+	servers := []place{node2, server}
+	between := []way{{"underlay", node1, "172.30.0.2", 81}, {"direct", client, addr, 81}, {"VIP", client, strings.TrimSpace(vip), 82}}
+	if b.compare {
+		var s swarm
+		defer func() { err = errors.Join(err, s.stop(), b.removeOthers()) }()
+		if err := b.others(); err != nil {
+			return err
+		}
+		say("a swarm of two")
+		if err := s.start(b); err != nil {
+			return err
+		}
+		servers = append(servers, b.ns("bridged2"), b.ns("bare2"), s.server)
+		between = append(between, way{"VXLAN alone", b.ns("bare1"), "10.98.0.2", 81}, way{"VXLAN and a bridge", b.ns("bridged1"), "10.99.0.2", 81},
+			way{"Docker " + s.version, s.client, swarmServer, 81})
 	}
-	for _, p := range []place{node2, server, b.ns("bridged2"), b.ns("bare2")} {
+	for _, p := range servers {
 		args := []string{"iperf3 -s >/dev/null &"}
 		for port := 81; port <= 84; port++ {
 			args = append(args, fmt.Sprintf("%s/whoami -udp '' -tcp '' -http :%d &", b.bin, port))
@@ -91,8 +109,6 @@ func (b *bench) overlay() (err error) {
 		defer end()
 	}
 
-	under, direct := way{"underlay", node1, "172.30.0.2", 81}, way{"direct", client, addr, 81}
-	between := []way{under, {"VXLAN", b.ns("bare1"), "10.98.0.2", 81}, {"bridge", b.ns("bridged1"), "10.99.0.2", 81}, direct, {"VIP", client, strings.TrimSpace(vip), 82}}
 	published := []way{{"host mode", outside, "172.30.0.2", 8080}, {"at another node", outside, "172.30.0.1", 8081}}
 	rows := []struct {
 		name string
@@ -131,16 +147,33 @@ func (b *bench) overlay() (err error) {
 			}
 		}
 	}
-	fmt.Printf("| --fast-path %s | underlay | VXLAN alone | and a bridge | direct | VIP | VXLAN/underlay | bridge/underlay | direct/underlay | VIP/direct |\n|---|---|---|---|---|---|---|---|---|---|\n", b.fastPath)
-	for i, row := range rows[:3] {
-		g := got[i]
-		fmt.Printf("| %s | %.4g | %.4g | %.4g | %.4g | %.4g | %s | %s | %s | %s |\n", row.name, median(g["underlay"]), median(g["VXLAN"]), median(g["bridge"]), median(g["direct"]), median(g["VIP"]),
-			ratio(g["VXLAN"], g["underlay"]), ratio(g["bridge"], g["underlay"]), ratio(g["direct"], g["underlay"]), ratio(g["VIP"], g["direct"]))
+	fmt.Printf("| --fast-path %s | %s | ratio | %s | ratio | %s | ratio |\n|---|---|---|---|---|---|---|\n", b.fastPath, rows[0].name, rows[1].name, rows[2].name)
+	for _, w := range between {
+		fmt.Println(tableRow(w.name, got[:3]))
 	}
 	g := got[3]
 	fmt.Printf("\n| | host mode | at another node | ratio |\n|---|---|---|---|\n| %s | %.0f | %.0f | %s |\n\n", rows[3].name,
 		median(g["host mode"]), median(g["at another node"]), ratio(g["at another node"], g["host mode"]))
 	return nil
+}
+
+// tableRow has a way's median in each measurement, and its ratio to the way that it is compared with.
+func tableRow(name string, got []map[string][]float64) string {
+	row, base := "| "+name+" |", "underlay"
+	if name == "VIP" {
+		row, base = "| VIP (ratio to direct) |", "direct"
+	}
+	for _, g := range got {
+		m, decimals, to := median(g[name]), 2, ""
+		if m >= 100 {
+			decimals = 0
+		}
+		if name != base {
+			to = ratio(g[name], g[base])
+		}
+		row += fmt.Sprintf(" %.*f | %s |", decimals, m, to)
+	}
+	return row
 }
 
 func (b *bench) ns(name string) place { return place("shoal-" + b.lab + "-" + name) }
@@ -185,9 +218,11 @@ func ratio(xs, ys []float64) string {
 
 // others makes what the overlay is compared with: VXLAN with a bridge between namespaces on node1
 // and node2, and VXLAN alone between two more machines on the underlay, which have no rules at all.
+// It also makes two machines for Docker.
 func (b *bench) others() error {
 	for n := 1; n <= 2; n++ {
 		node, ns, bare, wire := b.ns(fmt.Sprintf("node%d", n)), b.ns(fmt.Sprintf("bridged%d", n)), b.ns(fmt.Sprintf("bare%d", n)), b.ns("underlay")
+		dock := b.ns(fmt.Sprintf("docker%d", n))
 		for _, line := range []string{
 			fmt.Sprintf("netns add %s", ns),
 			fmt.Sprintf("-n %s link add benchvx type vxlan id 77 dstport 4789 local 172.30.0.%d remote 172.30.0.%d", node, n, 3-n),
@@ -207,6 +242,12 @@ func (b *bench) others() error {
 			fmt.Sprintf("-n %s link add benchvx type vxlan id 78 dstport 4789 local 172.30.0.20%d remote 172.30.0.20%d", bare, n, 3-n),
 			fmt.Sprintf("-n %s addr add 10.98.0.%d/24 dev benchvx", bare, n),
 			fmt.Sprintf("-n %s link set benchvx mtu 1450 up", bare),
+
+			fmt.Sprintf("netns add %s", dock),
+			fmt.Sprintf("-n %s link add benchdocker%d type veth peer name eth0 netns %s", wire, n, dock),
+			fmt.Sprintf("-n %s link set benchdocker%d master br0 up", wire, n),
+			fmt.Sprintf("-n %s addr add 172.30.0.21%d/24 dev eth0", dock, n),
+			fmt.Sprintf("-n %s link set eth0 up", dock),
 		} {
 			if err := ip(line); err != nil {
 				return err
@@ -217,7 +258,7 @@ func (b *bench) others() error {
 }
 
 func (b *bench) removeOthers() (err error) {
-	for _, name := range []string{"bridged1", "bridged2", "bare1", "bare2"} {
+	for _, name := range []string{"bridged1", "bridged2", "bare1", "bare2", "docker1", "docker2"} {
 		if _, serr := os.Stat("/run/netns/" + string(b.ns(name))); serr == nil {
 			err = errors.Join(err, ip("netns del "+string(b.ns(name))))
 		}
