@@ -42,8 +42,8 @@ func TestNoWireGuard(t *testing.T) {
 }
 
 // tap counts what can be read on the underlay: packets with a text, and VXLAN of encrypted
-// networks.
-func (s site) tap(text string) (plain, vxlan, wireguard *atomic.Int64) {
+// networks, or of all networks.
+func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64) {
 	s.Helper()
 	plain, vxlan, wireguard = &atomic.Int64{}, &atomic.Int64{}, &atomic.Int64{}
 	fd := -1
@@ -68,11 +68,17 @@ func (s site) tap(text string) (plain, vxlan, wireguard *atomic.Int64) {
 			if bytes.Contains(buf[:n], []byte(text)) {
 				plain.Add(1)
 			}
-			if buf[12] != 8 || buf[23] != unix.IPPROTO_UDP {
+			var udp []byte
+			switch kind := binary.BigEndian.Uint16(buf[12:]); {
+			case kind == unix.ETH_P_IP && buf[23] == unix.IPPROTO_UDP:
+				udp = buf[34:]
+			case kind == unix.ETH_P_IPV6 && buf[20] == unix.IPPROTO_UDP:
+				udp = buf[54:]
+			default:
 				continue
 			}
-			switch port := binary.BigEndian.Uint16(buf[36:]); {
-			case port == 4789 && buf[46] == spec.EncryptedVNI>>16:
+			switch port := binary.BigEndian.Uint16(udp[2:]); {
+			case port == 4789 && (all || udp[12] == spec.EncryptedVNI>>16):
 				vxlan.Add(1)
 			case port == spec.DefaultEncryptionPort || port == spec.DefaultEncryptionPort+1:
 				wireguard.Add(1)
@@ -88,15 +94,20 @@ func (s site) tap(text string) (plain, vxlan, wireguard *atomic.Int64) {
 }
 
 // TestEncryptedNetwork: nobody on the underlay can read a packet of an encrypted network, from
-// its creation on, while keys are rotated, and while agents and nodes die and come back.
-// Connections survive a rotation.
+// its creation on, while a node joins, keys are rotated, and agents and nodes die and come
+// back. Connections survive a rotation.
 func TestEncryptedNetwork(t *testing.T) {
 	long(t)
 	if !inVM {
 		t.Skip("needs WireGuard: runs in the guest")
 	}
-	s := own(t, "enc", lab.Options{Nodes: 2})
-	plain, vxlan, wireguard := s.tap("Host: web")
+	t.Run("one network, IPv4", func(t *testing.T) { encryptedNetwork(t, lab.IPv4, false) })
+	t.Run("all networks, IPv6", func(t *testing.T) { encryptedNetwork(t, lab.IPv6, true) })
+}
+
+func encryptedNetwork(t *testing.T, ip string, all bool) {
+	s := own(t, "enc", lab.Options{Nodes: 2, IP: ip, NoInit: true})
+	plain, vxlan, wireguard := s.tap("Host: web", all)
 	quiet := func(when string) {
 		t.Helper()
 		t.Log(when)
@@ -104,15 +115,36 @@ func TestEncryptedNetwork(t *testing.T) {
 			t.Fatalf("%s: %d requests could be read, and %d packets were not encrypted", when, p, v)
 		}
 	}
-	s.ok("node1", "shoal net create --opt encrypted app")
-	s.whoami("web", 2, "--network app")
+	s.ok("node1", "shoal init --encrypt=%t --advertise-addr %s", all, s.addrOf("node1"))
+	if all {
+		s.ok("node1", "shoal net create app")
+	} else {
+		s.ok("node1", "shoal net create --opt encrypted app")
+	}
+	s.ok("node1", "shoal svc create -q --name web --mode global --network app -- %s/whoami", bin)
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")
 	ask := func(when string, servers int) {
 		t.Helper()
 		s.fair(when, s.inTask("c1", "-n 30 -timeout %s http://web/", slow(2*time.Second)), servers)
 		quiet(when)
 	}
-	ask("at first", 2)
+	// Requests run while a node comes, so its replica is asked from its first moment.
+	awaitNode2 := func() {
+		t.Helper()
+		s.eventually(slow(time.Minute), func() error {
+			s.inTask("c1", "-n 30 -timeout %s http://web/", slow(2*time.Second))
+			if n := len(s.running("web")); n != 2 {
+				return fmt.Errorf("%d replicas run", n)
+			}
+			return nil
+		})
+	}
+	ask("on one node", 1)
+	if err := s.Join(t.Context(), &s.NodeList[1], false); err != nil {
+		t.Fatal(err)
+	}
+	awaitNode2()
+	ask("after a node has joined", 2)
 	if wireguard.Load() == 0 {
 		t.Fatal("no packet was seen")
 	}
@@ -124,6 +156,11 @@ func TestEncryptedNetwork(t *testing.T) {
 	}
 	if out := s.ok("node1", "shoal trace c1 %s:80", far); !strings.Contains(out, "WireGuard") || !strings.Contains(out, "shw") {
 		t.Errorf("trace names no WireGuard device: %s", out)
+	}
+	mtu := s.ok("node1", "shoal exec c1 cat /sys/class/net/eth0/mtu")
+	s.ok("node1", "shoal exec c1 sh -c 'ping -c 1 -W 20 -M do -s $((%s - 28)) %s'", mtu, far)
+	if out := s.ok("node1", "nstat -as IpFragOKs Ip6FragOKs"); strings.Contains(out, "FragOKs") {
+		t.Errorf("the node splits packets of the network's MTU %s: %s", mtu, out)
 	}
 	line := s.line("c1", far, 9000)
 	line.say("before")
@@ -155,7 +192,8 @@ func TestEncryptedNetwork(t *testing.T) {
 	if err := s.Start(t.Context(), "node2"); err != nil {
 		t.Fatal(err)
 	}
-	s.ok("node1", "shoal svc update --force web") // on all nodes again
+	awaitNode2()
+	s.ok("node1", "shoal svc update --force web") // returns when all nodes have the replicas
 	ask("after the node is back", 2)
 	quiet("in the end")
 }
