@@ -26,7 +26,9 @@ var (
 )
 
 // Same implements reconcile.Comparer.
-func (Target) Same(a, b State) bool { return slices.Equal(a.Networks, b.Networks) }
+func (Target) Same(a, b State) bool {
+	return a.Underlay == b.Underlay && slices.Equal(a.Networks, b.Networks)
+}
 
 // Diff implements reconcile.Target.
 func (Target) Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {

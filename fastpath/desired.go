@@ -1,4 +1,4 @@
-// Package fastpath has packets of established connections between tasks pass a network's
+// Package fastpath has packets of established connections pass a network's
 // namespace without its rules, routing and connection tracking.
 //
 // The kernel's connection tracking remains the only table of connections: a program on each
@@ -7,10 +7,14 @@
 // What the rules haven't let through in both directions takes the long way, as does each packet
 // that begins or ends a connection.
 //
+// With the host bypass, programs also do the VXLAN device's work, so that TCP between nodes passes
+// by the host's IP stack.
+//
 // The plane only installs these programs. Without them everything works the same, and slower.
 package fastpath
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -21,6 +25,10 @@ import (
 // ([Dataplane.Observe]).
 type State struct {
 	Networks []Network // by Netns
+	// Underlay is where this node receives VXLAN, if a network may use the host bypass.
+	Underlay netip.AddrPort
+	// Fault (observed only) says what is wrong with the programs on Underlay's device.
+	Fault string
 }
 
 // Network is one network's namespace on this node.
@@ -28,6 +36,8 @@ type Network struct {
 	Netns, Name string
 	// Fast: each device between tasks and other nodes has the program.
 	Fast bool
+	// Bypass (wanted only): the network may use the host bypass, if the node has it.
+	Bypass bool
 
 	// Absent (observed only): the namespace or its VXLAN device doesn't exist yet.
 	Absent bool
@@ -41,7 +51,13 @@ type Network struct {
 func Desired(v *spec.View) State {
 	var s State
 	for _, n := range v.Networks {
-		s.Networks = append(s.Networks, Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n) && !v.Policed(n.ID)})
+		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n) && !v.Policed(n.ID)}
+		// The bypass sends plain text, and needs the egress link.
+		w.Bypass = w.Fast && !n.Encrypted && !n.Internal && n.Driver != spec.DriverBridge && v.Underlay.Addr.Is4()
+		if w.Bypass {
+			s.Underlay = netip.AddrPortFrom(v.Underlay.Addr, uint16(v.Underlay.VXLANPort))
+		}
+		s.Networks = append(s.Networks, w)
 	}
 	slices.SortFunc(s.Networks, func(a, b Network) int { return strings.Compare(a.Netns, b.Netns) })
 	return s

@@ -23,6 +23,17 @@ func (o Set) String() string {
 	return o.Object() + ": " + verb + " (" + o.Why + ")"
 }
 
+// SetUnderlay moves the programs of the host bypass to the device that was observed to have
+// State.Underlay, or removes them if there is none.
+type SetUnderlay struct {
+	Why string // what was found wrong
+}
+
+// Object implements reconcile.Op.
+func (SetUnderlay) Object() string { return "fast path: host bypass" }
+
+func (o SetUnderlay) String() string { return o.Object() + ": update (" + o.Why + ")" }
+
 // Diff returns what leads from have to want.
 func Diff(want, have State) (ops []reconcile.Op) {
 	is := map[string]Network{}
@@ -35,6 +46,9 @@ func Diff(want, have State) (ops []reconcile.Op) {
 			continue
 		}
 		ops = append(ops, Set{Want: w, Why: cmp.Or(h.Fault, "the network has changed")})
+	}
+	if have.Fault != "" {
+		ops = append(ops, SetUnderlay{Why: have.Fault})
 	}
 	return ops
 }

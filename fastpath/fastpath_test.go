@@ -1,6 +1,7 @@
 package fastpath
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/shoalnet/shoal/spec"
@@ -39,6 +40,27 @@ func TestDiff(t *testing.T) {
 			if set := op.(Set); set.Want.Netns != c.have.Netns || set.Want.Fast != (c.have.Netns == "a") || set.Why == "" {
 				t.Errorf("with %+v: %+v", c.have, set)
 			}
+		}
+	}
+}
+
+// TestBypass: only networks whose packets may leave as plain VXLAN over IPv4 use the host bypass.
+func TestBypass(t *testing.T) {
+	for name, c := range map[string]struct {
+		network spec.Network
+		node    string
+		want    bool
+	}{
+		"plain":     {spec.Network{}, "192.0.2.1", true},
+		"IPv6":      {spec.Network{}, "2001:db8::1", false},
+		"encrypted": {spec.Network{Encrypted: true}, "192.0.2.1", false},
+		"internal":  {spec.Network{Internal: true}, "192.0.2.1", false},
+		"bridge":    {spec.Network{Driver: spec.DriverBridge}, "192.0.2.1", false},
+		"icc=false": {spec.Network{Options: map[string]string{spec.OptICC: "false"}}, "192.0.2.1", false},
+	} {
+		s := Desired(&spec.View{Networks: []spec.Network{c.network}, Underlay: spec.Underlay{Addr: netip.MustParseAddr(c.node), VXLANPort: 4789}})
+		if s.Networks[0].Bypass != c.want || s.Underlay.IsValid() != c.want {
+			t.Errorf("%s: %+v, want bypass %t", name, s, c.want)
 		}
 	}
 }

@@ -205,7 +205,8 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 	s.Owners[b.Netns] = owner
 	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Foreign})
 	if b.DNSPort != 0 {
-		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort})
+		// Another program's namespace may have rules that expect tracked queries.
+		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: level >= levelStatelessDNS && !b.Foreign})
 	}
 	dev := ifName(PortPrefix, b.Task)
 	s.PortOwners[dev] = owner
@@ -264,6 +265,10 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 		}
 	}
 }
+
+// levelStatelessDNS is the cluster's feature level from which on DNS queries are redirected without
+// NAT. An agent from before would lose the answers to the queries that waited for it.
+const levelStatelessDNS = 7
 
 // levelSubnet6 is the cluster's feature level from which on a task's IPv6 address has the
 // length of its subnet. The kernel can't change that in place, so an agent from before

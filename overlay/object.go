@@ -216,7 +216,10 @@ type Route struct {
 type Redirect struct {
 	Netns string
 	Port  uint16
-	Fault string // observed only
+	// Stateless: rules rewrite the port of each packet. With NAT, all of the task's packets pass
+	// the hooks of conntrack and NAT.
+	Stateless bool
+	Fault     string // observed only
 }
 
 // Stray is a device of ours that is half-made, or that someone renamed (observed

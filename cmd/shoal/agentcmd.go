@@ -50,7 +50,7 @@ const resolvConfPath = "/etc/resolv.conf"
 var dataPaths = []string{"auto", "ipvs", "nft"}
 
 // fastPaths are the values of --fast-path.
-var fastPaths = []string{"auto", "off"}
+var fastPaths = []string{"auto", "network", "off"}
 
 func (c *cli) agentCmd() *cobra.Command {
 	cfg := agent.Config{Version: versionString()}
@@ -114,7 +114,7 @@ Their sockets would give a task control of the cluster or the node.`,
 				return usageError(cmd, fmt.Errorf("--data-path %q: use %s", dataPath, strings.Join(dataPaths, ", ")))
 			}
 			if !slices.Contains(fastPaths, fastPath) {
-				return usageError(cmd, fmt.Errorf("--fast-path %q: use %s", fastPath, strings.Join(fastPaths, " or ")))
+				return usageError(cmd, fmt.Errorf("--fast-path %q: use auto, network or off", fastPath))
 			}
 			if os.Geteuid() != 0 {
 				return fmt.Errorf("the agent needs root for network namespaces and devices: run it as root or with systemd")
@@ -164,7 +164,7 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringVar(&dockerEngine, "docker-engine", "", "socket of this machine's Docker Engine, whose containers can use Shoal's networks; off: leave Docker alone (default "+engine.DefaultHost+"; with another --instance: off)")
 	f.StringVar(&cfg.MetricsAddr, "metrics-addr", "", "ADDRESS:PORT to serve Prometheus metrics on, without authentication (default: only on the unix socket)")
 	f.StringVar(&dataPath, "data-path", "auto", "load balancer for virtual IPs: ipvs, nft (nftables), or auto (ipvs if the kernel has it, else nft)")
-	f.StringVar(&fastPath, "fast-path", "auto", "auto: established connections between tasks bypass the rules of their network with eBPF, if the kernel supports it; off: every packet passes the rules")
+	f.StringVar(&fastPath, "fast-path", "auto", "auto: eBPF takes packets past their network's rules and the host's IP stack, as far as the kernel supports it; network: past the network's rules only; off: every packet passes the rules")
 	f.DurationVar(&cfg.DNSStale, "dns-stale", 0, "how long expired DNS answers can be used when no resolver responds (RFC 8767); 0: never")
 	f.StringVar(&ctr.Address, "containerd", container.DefaultAddress, "socket of containerd, which runs images; empty: this node runs only installed programs, not images")
 	f.StringVar(&ctr.Namespace, "containerd-namespace", "", "containerd namespace of this agent (default: the value of --instance)")
@@ -225,7 +225,11 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
 	cfg.Cleanup = func() error {
-		return errors.Join(ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+		var err error
+		if fast, ok := cfg.FastPath.(*tc.Dataplane); ok {
+			err = fast.Close()
+		}
+		return errors.Join(err, ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()
@@ -341,7 +345,14 @@ func pickFastPath(want string, notices *nl.Notices, log *slog.Logger) (fastpath.
 		log.Info("the kernel doesn't support the fast path; every packet passes the rules", "reason", err)
 		return nil, strings.Join(strings.Fields(err.Error()), " ")
 	}
-	return tc.New(tc.Config{Notices: notices}), "the kernel has eBPF with connection tracking"
+	const reason = "the kernel has eBPF with connection tracking"
+	switch {
+	case want == "network":
+		return tc.New(tc.Config{Notices: notices}), reason + "; --fast-path network turns the host bypass off"
+	case !tc.CanBypass():
+		return tc.New(tc.Config{Notices: notices}), reason + ", but is too old for the host bypass"
+	}
+	return tc.New(tc.Config{Notices: notices, Bypass: true}), reason + ", and supports the host bypass"
 }
 
 // containerdDirs are containerd's, which tasks find empty: who reaches its socket rules

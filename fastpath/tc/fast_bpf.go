@@ -12,45 +12,64 @@ import (
 	"github.com/cilium/ebpf"
 )
 
-type fastDecision struct {
+type fastPeer struct {
+	_          structs.HostLayout
+	SentUntil  uint64
+	HeardUntil uint64
+	Dev        uint32
+	HostEnd    uint32
+	Size       uint32
+	Own        [3]uint16
+	Headers    [25]uint16
+	_          [4]byte
+}
+
+type fastPeerKey struct {
+	_    structs.HostLayout
+	Vni  uint32
+	Mac  [3]uint16
+	Zero uint16
+}
+
+type fastRoute struct {
 	_      structs.HostLayout
 	Cookie uint64
 	Until  uint64
-	Is     struct {
-		_     structs.HostLayout
-		Src   uint32
-		Dst   uint32
-		Sport uint16
-		Dport uint16
-	}
-	To struct {
-		_     structs.HostLayout
-		Src   uint32
-		Dst   uint32
-		Sport uint16
-		Dport uint16
-	}
-	From  uint32
-	Out   uint32
-	Mtu   uint16
-	Proto uint8
-	Smac  [6]uint8
-	Dmac  [6]uint8
-	_     [1]byte
+	Dst    uint32
+	Table  uint32
+	Dev    uint32
+	Mtu    uint16
+	Macs   [6]uint16
+	_      [6]byte
 }
 
 // Names of all BPF objects in the ELF.
 //
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
-	fastMapDecisions  = "decisions"
-	fastProgShoalFast = "shoal_fast"
-	fastVarCookie     = "cookie"
-	fastVarHold       = "hold"
-	fastVarTcpLeft    = "tcp_left"
-	fastVarUdpLeft    = "udp_left"
-	fastVarVxlan      = "vxlan"
-	fastVarWayOut     = "way_out"
+	fastMapCrossing      = "crossing"
+	fastMapPaused        = "paused"
+	fastMapPeers         = "peers"
+	fastMapRoutes        = "routes"
+	fastProgShoalCross   = "shoal_cross"
+	fastProgShoalFast    = "shoal_fast"
+	fastProgShoalLearn   = "shoal_learn"
+	fastProgShoalReceive = "shoal_receive"
+	fastProgShoalSend    = "shoal_send"
+	fastVarByKernel      = "by_kernel"
+	fastVarBypassMark    = "bypass_mark"
+	fastVarCookie        = "cookie"
+	fastVarHold          = "hold"
+	fastVarHostEnd       = "host_end"
+	fastVarMaySend       = "may_send"
+	fastVarNodeMark      = "node_mark"
+	fastVarNodeTable     = "node_table"
+	fastVarPort          = "port"
+	fastVarTcpLeft       = "tcp_left"
+	fastVarUdpLeft       = "udp_left"
+	fastVarVni           = "vni"
+	fastVarVxlan         = "vxlan"
+	fastVarWayOut        = "way_out"
 )
 
 // loadFast returns the embedded CollectionSpec for fast.
@@ -95,26 +114,41 @@ type fastSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastProgramSpecs struct {
-	ShoalFast *ebpf.ProgramSpec `ebpf:"shoal_fast"`
+	ShoalCross   *ebpf.ProgramSpec `ebpf:"shoal_cross"`
+	ShoalFast    *ebpf.ProgramSpec `ebpf:"shoal_fast"`
+	ShoalLearn   *ebpf.ProgramSpec `ebpf:"shoal_learn"`
+	ShoalReceive *ebpf.ProgramSpec `ebpf:"shoal_receive"`
+	ShoalSend    *ebpf.ProgramSpec `ebpf:"shoal_send"`
 }
 
 // fastMapSpecs contains maps before they are loaded into the kernel.
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastMapSpecs struct {
-	Decisions *ebpf.MapSpec `ebpf:"decisions"`
+	Crossing *ebpf.MapSpec `ebpf:"crossing"`
+	Paused   *ebpf.MapSpec `ebpf:"paused"`
+	Peers    *ebpf.MapSpec `ebpf:"peers"`
+	Routes   *ebpf.MapSpec `ebpf:"routes"`
 }
 
 // fastVariableSpecs contains global variables before they are loaded into the kernel.
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastVariableSpecs struct {
-	Cookie  *ebpf.VariableSpec `ebpf:"cookie"`
-	Hold    *ebpf.VariableSpec `ebpf:"hold"`
-	TcpLeft *ebpf.VariableSpec `ebpf:"tcp_left"`
-	UdpLeft *ebpf.VariableSpec `ebpf:"udp_left"`
-	Vxlan   *ebpf.VariableSpec `ebpf:"vxlan"`
-	WayOut  *ebpf.VariableSpec `ebpf:"way_out"`
+	ByKernel   *ebpf.VariableSpec `ebpf:"by_kernel"`
+	BypassMark *ebpf.VariableSpec `ebpf:"bypass_mark"`
+	Cookie     *ebpf.VariableSpec `ebpf:"cookie"`
+	Hold       *ebpf.VariableSpec `ebpf:"hold"`
+	HostEnd    *ebpf.VariableSpec `ebpf:"host_end"`
+	MaySend    *ebpf.VariableSpec `ebpf:"may_send"`
+	NodeMark   *ebpf.VariableSpec `ebpf:"node_mark"`
+	NodeTable  *ebpf.VariableSpec `ebpf:"node_table"`
+	Port       *ebpf.VariableSpec `ebpf:"port"`
+	TcpLeft    *ebpf.VariableSpec `ebpf:"tcp_left"`
+	UdpLeft    *ebpf.VariableSpec `ebpf:"udp_left"`
+	Vni        *ebpf.VariableSpec `ebpf:"vni"`
+	Vxlan      *ebpf.VariableSpec `ebpf:"vxlan"`
+	WayOut     *ebpf.VariableSpec `ebpf:"way_out"`
 }
 
 // fastObjects contains all objects after they have been loaded into the kernel.
@@ -137,12 +171,18 @@ func (o *fastObjects) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastMaps struct {
-	Decisions *ebpf.Map `ebpf:"decisions"`
+	Crossing *ebpf.Map `ebpf:"crossing"`
+	Paused   *ebpf.Map `ebpf:"paused"`
+	Peers    *ebpf.Map `ebpf:"peers"`
+	Routes   *ebpf.Map `ebpf:"routes"`
 }
 
 func (m *fastMaps) Close() error {
 	return _FastClose(
-		m.Decisions,
+		m.Crossing,
+		m.Paused,
+		m.Peers,
+		m.Routes,
 	)
 }
 
@@ -150,24 +190,40 @@ func (m *fastMaps) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastVariables struct {
-	Cookie  *ebpf.Variable `ebpf:"cookie"`
-	Hold    *ebpf.Variable `ebpf:"hold"`
-	TcpLeft *ebpf.Variable `ebpf:"tcp_left"`
-	UdpLeft *ebpf.Variable `ebpf:"udp_left"`
-	Vxlan   *ebpf.Variable `ebpf:"vxlan"`
-	WayOut  *ebpf.Variable `ebpf:"way_out"`
+	ByKernel   *ebpf.Variable `ebpf:"by_kernel"`
+	BypassMark *ebpf.Variable `ebpf:"bypass_mark"`
+	Cookie     *ebpf.Variable `ebpf:"cookie"`
+	Hold       *ebpf.Variable `ebpf:"hold"`
+	HostEnd    *ebpf.Variable `ebpf:"host_end"`
+	MaySend    *ebpf.Variable `ebpf:"may_send"`
+	NodeMark   *ebpf.Variable `ebpf:"node_mark"`
+	NodeTable  *ebpf.Variable `ebpf:"node_table"`
+	Port       *ebpf.Variable `ebpf:"port"`
+	TcpLeft    *ebpf.Variable `ebpf:"tcp_left"`
+	UdpLeft    *ebpf.Variable `ebpf:"udp_left"`
+	Vni        *ebpf.Variable `ebpf:"vni"`
+	Vxlan      *ebpf.Variable `ebpf:"vxlan"`
+	WayOut     *ebpf.Variable `ebpf:"way_out"`
 }
 
 // fastPrograms contains all programs after they have been loaded into the kernel.
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastPrograms struct {
-	ShoalFast *ebpf.Program `ebpf:"shoal_fast"`
+	ShoalCross   *ebpf.Program `ebpf:"shoal_cross"`
+	ShoalFast    *ebpf.Program `ebpf:"shoal_fast"`
+	ShoalLearn   *ebpf.Program `ebpf:"shoal_learn"`
+	ShoalReceive *ebpf.Program `ebpf:"shoal_receive"`
+	ShoalSend    *ebpf.Program `ebpf:"shoal_send"`
 }
 
 func (p *fastPrograms) Close() error {
 	return _FastClose(
+		p.ShoalCross,
 		p.ShoalFast,
+		p.ShoalLearn,
+		p.ShoalReceive,
+		p.ShoalSend,
 	)
 }
 

@@ -1,6 +1,6 @@
 package tc
 
 // 'make ebpf' installs the compiler and runs this. The results are committed, so that only a
-// change of bpf/fast.c needs it.
+// change in bpf/ needs it.
 //
-//go:generate go run github.com/cilium/ebpf/cmd/bpf2go -go-package tc -target bpf -cflags "-O2 -g -Wall -Werror -I/usr/include/x86_64-linux-gnu" fast bpf/fast.c
+//go:generate go run github.com/cilium/ebpf/cmd/bpf2go -go-package tc -target bpf -cflags "-O2 -mcpu=v3 -fno-strict-aliasing -g -Wall -Werror -I/usr/include/x86_64-linux-gnu" fast bpf/fast.c

@@ -1,48 +1,21 @@
-// Package tc is the fast path of package fastpath in the kernel: an eBPF program (bpf/fast.c) at the
-// ingress of a network's VXLAN device and of its tasks' veths.
-//
-// A packet takes it if
-//
-//   - it is TCP or UDP over IPv4, no fragment, has no IP options, and is no SYN, FIN or RST;
-//   - the route to its source leads back to the device that it came from, so no task can use
-//     another's address;
-//   - conntrack knows its connection, has seen both directions, and translates it or not;
-//   - the routes lead it to another task or node, and it isn't too big for the way.
-//
-// All others meet the rules, which drop and count as ever. The program reads what the kernel has,
-// and keeps to it for a tenth of a second: so long, at most, packets pass after a route, a neighbour
-// or a connection's entry has been removed.
-//
-// # Connection tracking
-//
-// Conntrack sees only some packets of such a connection. So that it forgets none, the program
-// leaves it a packet as soon as the entry's time has shrunk by a sixteenth (TCP) or by 10 s (UDP).
-// And it must not take the packet after those that it missed for one of another connection: see
-// sysctls. These stay when the program is removed, for the connections that used it.
-//
-// # Who owns it
-//
-// The filter's name has a digest of the program and its constants. So the next agent knows whether
-// the program is its own, and replaces another in one step. The kernel removes the program with its
-// device. An agent that doesn't know the program removes it as a stray (package overlay/vxlan).
 package tc
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"math"
 	"math/rand/v2"
+	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -53,21 +26,27 @@ import (
 // Config of a Dataplane. The zero value is ready.
 type Config struct {
 	Notices *nl.Notices // tell what changed; nil: everything is read in every Observe
+	Bypass  bool        // use the host bypass; it needs [CanBypass]
+	Host    string      // the node's network namespace; "": this process's
 }
 
 // Dataplane implements fastpath.Dataplane.
 type Dataplane struct {
-	cfg   Config
-	read  map[string]reading // by namespace
-	table *ebpf.Map          // of decisions; all programs that this Dataplane loads share it
+	cfg Config
+
+	mu       sync.Mutex
+	id       uint64               // tells its maps from those of other Dataplanes
+	maps     map[string]*ebpf.Map // all programs that it loads share them
+	read     map[string]reading   // by namespace
+	host     host
+	attached attached
 }
 
 // reading is what was last read of a namespace.
 type reading struct {
 	stamp nl.Stamp
 	due   time.Time // when it is read again, noticed or not
-	want  fastpath.Network
-	have  fastpath.Network
+	place place
 }
 
 // sweepPeriod is how long what was read counts without a notice. Sysctls send none.
@@ -75,7 +54,21 @@ const sweepPeriod = 20 * time.Second
 
 // New returns a Dataplane. Whether the kernel can do it is told by [Probe].
 func New(cfg Config) *Dataplane {
-	return &Dataplane{cfg: cfg, read: map[string]reading{}}
+	return &Dataplane{cfg: cfg, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}}
+}
+
+// Close ends the host bypass, as the end of the process does. The programs on Shoal's own devices
+// stay. The Dataplane can be used again.
+func (d *Dataplane) Close() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	err := d.attached.close()
+	for _, m := range d.maps {
+		err = errors.Join(err, m.Close())
+	}
+	clear(d.maps)
+	d.id = rand.Uint64()
+	return err
 }
 
 // Probe reports why the kernel can't run the program, or nil if it can.
@@ -85,12 +78,16 @@ func Probe() error {
 		if err != nil {
 			return err
 		}
-		if _, err := readConstants(); err != nil {
+		c, err := readConstants()
+		if err != nil {
 			return err
 		}
-		var d Dataplane
-		defer func() { d.table.Close() }()
-		return d.attach(constants{vxlan: 1}, []netlink.Link{lo})
+		c.vxlan, c.wayOut = 1, 2
+		d := New(Config{})
+		ps := d.programs(c)
+		defer ps.close()
+		err = device{Link: lo}.set(c.name(), []uint32{ingress}, func(uint32) (*ebpf.Program, error) { return ps.get(progFast) })
+		return errors.Join(err, d.Close())
 	})
 }
 
@@ -108,103 +105,20 @@ var sysctls = map[string]string{
 	"net.netfilter.nf_conntrack_tcp_timeout_max_retrans":    strconv.Itoa(idle),
 }
 
-// constants are those of the program in one namespace.
-type constants struct {
-	vxlan, wayOut, tcpLeft, udpLeft, hold uint32
-	cookie                                uint64
-}
-
-// hold is how long the program keeps to what it found out about a connection.
-const hold = 100 * time.Millisecond
-
-// readConstants reads what follows from the namespace's sysctls.
-func readConstants() (c constants, err error) {
-	var res unix.Timespec // of the clock that advances with jiffies
-	if err := unix.ClockGetres(unix.CLOCK_MONOTONIC_COARSE, &res); err != nil || res.Nano() <= 0 {
-		return c, fmt.Errorf("length of a jiffy: %w", err)
-	}
-	c.hold = uint32(max(hold.Nanoseconds()/res.Nano(), 1))
-	if c.cookie, err = cookie(); err != nil {
-		return c, fmt.Errorf("number of the network namespace: %w", err)
-	}
-	left := func(key string, less func(s int64) int64) uint32 {
-		v, serr := nl.Sysctl(key)
-		s, perr := strconv.ParseInt(v, 10, 32)
-		if err = errors.Join(err, serr); serr != nil || perr != nil {
-			return math.MaxInt32 // no entry has that much
-		}
-		return uint32(min((s-less(s))*int64(time.Second)/res.Nano(), math.MaxInt32))
-	}
-	c.tcpLeft = left("net.netfilter.nf_conntrack_tcp_timeout_established", func(s int64) int64 { return s / 16 })
-	c.udpLeft = left("net.netfilter.nf_conntrack_udp_timeout_stream", func(s int64) int64 { return min(10, s/2) })
-	return c, err
-}
-
-// cookie is a number that no other network namespace has, or had since the machine booted.
-func cookie() (uint64, error) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer unix.Close(fd)
-	return unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE)
-}
-
-// name is that of the program's filters. It differs if the program or a constant does.
-func (c constants) name() string {
-	h := sha256.New()
-	h.Write(_FastBytes)
-	fmt.Fprint(h, c)
-	return fmt.Sprintf("%s-%x", reserved.FastPath, h.Sum(nil)[:6])
-}
-
-// attach installs the program on devices. One of another version is replaced in one step.
-func (d *Dataplane) attach(c constants, links []netlink.Link) error {
-	spec, err := loadFast()
-	if err != nil {
-		return err
-	}
-	for name, v := range map[string]any{"vxlan": c.vxlan, "way_out": c.wayOut, "tcp_left": c.tcpLeft, "udp_left": c.udpLeft, "hold": c.hold, "cookie": c.cookie} {
-		if err := spec.Variables[name].Set(v); err != nil {
-			return fmt.Errorf("constant %s: %w", name, err)
-		}
-	}
-	var opts ebpf.CollectionOptions
-	if d.table != nil {
-		opts.MapReplacements = map[string]*ebpf.Map{"decisions": d.table}
-	}
-	loaded, err := ebpf.NewCollectionWithOptions(spec, opts)
-	if err != nil {
-		return fmt.Errorf("load the eBPF program: %w", err)
-	}
-	if d.table == nil {
-		d.table = loaded.DetachMap("decisions")
-	}
-	defer loaded.Close() // filters keep the program
-	var errs []error
-	for _, l := range links {
-		a := l.Attrs()
-		if err := netlink.QdiscAdd(clsact(a.Index)); err != nil && !nl.Exists(err) {
-			errs = append(errs, fmt.Errorf("device %s: add clsact: %w", a.Name, err))
-			continue
-		}
-		f := &netlink.BpfFilter{
-			FilterAttrs: netlink.FilterAttrs{LinkIndex: a.Index, Parent: netlink.HANDLE_MIN_INGRESS, Handle: 1, Protocol: unix.ETH_P_ALL, Priority: reserved.FastPathPriority},
-			Fd:          loaded.Programs["shoal_fast"].FD(), Name: c.name(), DirectAction: true,
-		}
-		if err := netlink.FilterReplace(f); err != nil {
-			errs = append(errs, fmt.Errorf("device %s: attach the eBPF program: %w", a.Name, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-func clsact(link int) *netlink.Clsact {
-	return &netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}}
-}
-
 // Observe implements fastpath.Dataplane.
 func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastpath.State, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var addr netip.AddrPort
+	if d.cfg.Bypass {
+		addr = want.Underlay
+	}
+	if err := d.readHost(addr); err != nil {
+		return out, err
+	}
+	if out.Underlay = want.Underlay; !d.attached.is(d.host.underlay) {
+		out.Fault = "the programs on the underlay's device differ"
+	}
 	now := time.Now()
 	known := map[string]bool{}
 	for _, w := range want.Networks {
@@ -214,28 +128,31 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 		known[w.Netns] = true
 		stamp, ok := d.cfg.Notices.At(w.Netns, "")
 		r, was := d.read[w.Netns]
-		if !ok || !was || r.want != w || !now.Before(r.due) || stamp.Since(r.stamp)&(nl.Links|nl.Qdiscs) != 0 {
-			r = reading{stamp: stamp, due: now.Add(sweepPeriod + rand.N(sweepPeriod/2)), want: w}
-			err := nl.Do(w.Netns, func() (err error) { r.have, err = observe(w); return err })
-			if errors.Is(err, fs.ErrNotExist) {
-				r.have, err = fastpath.Network{Netns: w.Netns, Name: w.Name, Absent: true}, nil
-			}
-			if err != nil {
+		if !ok || !was || !now.Before(r.due) || stamp.Since(r.stamp)&(nl.Links|nl.Qdiscs) != 0 {
+			r = reading{stamp: stamp, due: now.Add(sweepPeriod + rand.N(sweepPeriod/2))}
+			err := nl.Do(w.Netns, func() (err error) { r.place, err = look(); return err })
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return out, fmt.Errorf("network %s: fast path: %w", w.Name, err)
 			}
 			d.read[w.Netns] = r
 		}
-		out.Networks = append(out.Networks, r.have)
+		have := fastpath.Network{Netns: w.Netns, Name: w.Name, Absent: r.place.vxlan == 0}
+		if !have.Absent {
+			have.Fault = d.plan(w, r.place).fault()
+			have.Fast = w.Fast && have.Fault == ""
+		}
+		out.Networks = append(out.Networks, have)
 	}
 	maps.DeleteFunc(d.read, func(ns string, _ reading) bool { return !known[ns] })
 	return out, nil
 }
 
-// place is what a namespace has to do with the program.
+// place is what a namespace has to do with the programs.
 type place struct {
 	constants
-	links   []netlink.Link           // the VXLAN device and tasks' veths
-	filters map[int][]netlink.Filter // by device; the key is there if the device has clsact
+	devices []device // the egress link first, then tasks' veths, and the VXLAN device last
+	outPeer int      // index of the host's end of the egress link
+	sysctl  string   // one that isn't as in sysctls
 }
 
 // look reads a namespace; there is no VXLAN device if place.vxlan is 0.
@@ -247,125 +164,148 @@ func look() (p place, err error) {
 	if err != nil {
 		return p, fmt.Errorf("list devices: %w", err)
 	}
-	byIndex := map[int]netlink.Link{}
+	var out, tasks, vx []netlink.Link
 	for _, l := range links {
-		switch a := l.Attrs(); {
-		case a.Name == reserved.DevVXLAN:
-			p.vxlan = uint32(a.Index)
-		case a.Name == reserved.DevOut:
-			p.wayOut = uint32(a.Index)
-			continue
-		case !strings.HasPrefix(a.Name, reserved.DevTask):
-			continue
-		}
-		p.links, byIndex[l.Attrs().Index] = append(p.links, l), l
-	}
-	qdiscs, err := nl.Dump(func() ([]netlink.Qdisc, error) { return netlink.QdiscList(nil) })
-	if err != nil {
-		return p, fmt.Errorf("list queueing disciplines: %w", err)
-	}
-	p.filters = map[int][]netlink.Filter{}
-	for _, q := range qdiscs {
-		i := q.Attrs().LinkIndex
-		if q.Type() != "clsact" || byIndex[i] == nil {
-			continue
-		}
-		p.filters[i] = nil
-		for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
-			fs, err := nl.Dump(func() ([]netlink.Filter, error) { return netlink.FilterList(byIndex[i], parent) })
-			if err != nil && !nl.Absent(err) {
-				return p, fmt.Errorf("device %s: list filters: %w", byIndex[i].Attrs().Name, err)
-			}
-			p.filters[i] = append(p.filters[i], fs...)
-		}
-	}
-	return p, nil
-}
-
-// ours reports whether a filter is one of the program, of whatever version.
-func ours(f netlink.Filter) bool {
-	b, ok := f.(*netlink.BpfFilter)
-	return ok && f.Attrs().Parent == netlink.HANDLE_MIN_INGRESS && strings.HasPrefix(b.Name, reserved.FastPath+"-")
-}
-
-func observe(w fastpath.Network) (fastpath.Network, error) {
-	have := fastpath.Network{Netns: w.Netns, Name: w.Name}
-	p, err := look()
-	if err != nil {
-		return have, err
-	}
-	if p.vxlan == 0 {
-		have.Absent = true
-		return have, nil
-	}
-	name := p.name()
-	for _, l := range p.links {
 		a := l.Attrs()
-		fs, there := p.filters[a.Index]
-		switch {
-		case !w.Fast && there:
-			have.Fault = "device " + a.Name + " has filters"
-		case w.Fast && (len(fs) != 1 || !ours(fs[0]) || fs[0].(*netlink.BpfFilter).Name != name):
-			have.Fault = "device " + a.Name + " lacks the program, or has another"
+		switch v, isVXLAN := l.(*netlink.Vxlan); {
+		case a.Name == reserved.DevVXLAN && isVXLAN:
+			p.vxlan, p.vni, vx = uint32(a.Index), uint32(v.VxlanId), append(vx, l)
+		case a.Name == reserved.DevOut:
+			p.wayOut, p.outPeer, out = uint32(a.Index), a.ParentIndex, append(out, l)
+		case strings.HasPrefix(a.Name, reserved.DevTask):
+			tasks = append(tasks, l)
 		}
 	}
 	for key, value := range sysctls {
-		if v, err := nl.Sysctl(key); w.Fast && (err != nil || v != value) {
-			have.Fault = "sysctl " + key + " is not " + value
+		if v, err := nl.Sysctl(key); err != nil || v != value {
+			p.sysctl = key
 		}
 	}
-	have.Fast = w.Fast && have.Fault == ""
-	return have, nil
+	p.devices, err = readFilters(slices.Concat(out, tasks, vx))
+	return p, err
+}
+
+// plan says which programs a network's devices should have.
+type plan struct {
+	place
+	fast bool
+	end  *device // of the egress link in the host's namespace; nil: none
+}
+
+func (d *Dataplane) plan(w fastpath.Network, at place) plan {
+	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
+	if end, ok := d.host.ends[at.outPeer]; ok {
+		p.end = &end
+		if p.fast && w.Bypass && d.host.underlay.index != 0 {
+			p.hostEnd, p.owner = uint32(at.outPeer), d.id
+		}
+	}
+	return p
+}
+
+// sides returns where a device should have a program.
+func (p plan) sides(d device) []uint32 {
+	switch name, bypass := d.Attrs().Name, p.hostEnd != 0; {
+	case !p.fast, !bypass && strings.HasPrefix(name, reserved.DevEgress):
+		return nil
+	case bypass && name == reserved.DevVXLAN:
+		return []uint32{ingress, egress}
+	}
+	return []uint32{ingress}
+}
+
+// fault says how the kernel differs from the plan, or returns "".
+func (p plan) fault() string {
+	name := p.name()
+	if p.end != nil && !p.end.has(name, p.sides(*p.end)) {
+		return "the filters of device " + p.end.Attrs().Name + " differ"
+	}
+	for _, d := range p.devices {
+		if !d.has(name, p.sides(d)) {
+			return "the filters of device " + d.Attrs().Name + " differ"
+		}
+	}
+	if p.fast && p.sysctl != "" {
+		return "sysctl " + p.sysctl + " is not " + sysctls[p.sysctl]
+	}
+	return ""
 }
 
 // Apply implements fastpath.Dataplane.
-func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
-	set, ok := op.(fastpath.Set)
-	if !ok {
-		return fmt.Errorf("%s: unknown operation %T", op.Object(), op)
-	}
+func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	delete(d.read, set.Want.Netns)
-	err := nl.Do(set.Want.Netns, func() error { return d.apply(set.Want.Fast) })
-	if errors.Is(err, fs.ErrNotExist) && !set.Want.Fast {
-		return nil
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch op := op.(type) {
+	case fastpath.SetUnderlay:
+		err = d.attachUnderlay(d.host.underlay)
+	case fastpath.Set:
+		delete(d.read, op.Want.Netns)
+		if err = d.apply(op.Want); errors.Is(err, fs.ErrNotExist) && !op.Want.Fast {
+			return nil
+		}
+	default:
+		err = fmt.Errorf("unknown operation %T", op)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", set.Object(), err)
+		return fmt.Errorf("%s: %w", op.Object(), err)
 	}
 	return nil
 }
 
-func (d *Dataplane) apply(fast bool) error {
-	p, err := look()
-	if err != nil {
+// apply changes a network's filters. The VXLAN device's program starts the bypass, which needs those
+// of the egress link. So that program is installed last, and removed first.
+func (d *Dataplane) apply(w fastpath.Network) error {
+	var at place
+	if err := nl.Do(w.Netns, func() (err error) { at, err = look(); return err }); err != nil {
 		return err
 	}
+	p := d.plan(w, at)
+	name, ps := p.name(), d.programs(p.constants)
+	defer ps.close()
+	for _, dev := range p.devices {
+		ps.reuse(progFast, dev.program(ingress, name))
+	}
+	outside := func() error {
+		if p.end == nil {
+			return nil
+		}
+		return nl.Do(d.cfg.Host, func() error {
+			return p.end.set(name, p.sides(*p.end), func(uint32) (*ebpf.Program, error) { return ps.get(progCross) })
+		})
+	}
+	inside := func() error { return nl.Do(w.Netns, func() error { return d.setInside(p, ps) }) }
+	if p.hostEnd == 0 {
+		slices.Reverse(p.devices)
+		return errors.Join(inside(), outside())
+	}
+	if err := outside(); err != nil {
+		return err
+	}
+	return inside()
+}
+
+// setInside changes the network's own namespace, and must be called in it.
+func (d *Dataplane) setInside(p plan, ps *programs) error {
+	if p.fast && p.sysctl != "" {
+		for key, value := range sysctls {
+			if err := nl.SetSysctl(key, value); err != nil {
+				return err // without them connections would break
+			}
+		}
+	}
+	name, of := p.name(), map[uint32]string{ingress: progFast, egress: progSend}
 	var errs []error
-	for i, fs := range p.filters {
-		if !fast {
-			if err := netlink.QdiscDel(clsact(i)); err != nil && !nl.Absent(err) {
-				errs = append(errs, fmt.Errorf("delete clsact: %w", err))
-			}
-			continue
+	for _, dev := range p.devices {
+		errs = append(errs, dev.set(name, p.sides(dev), func(side uint32) (*ebpf.Program, error) { return ps.get(of[side]) }))
+		if ps.failed != nil {
+			break
 		}
-		for _, f := range fs {
-			if a := f.Attrs(); !ours(f) || a.Priority != reserved.FastPathPriority || a.Handle != 1 {
-				if err := netlink.FilterDel(f); err != nil && !nl.Absent(err) {
-					errs = append(errs, fmt.Errorf("delete a filter that isn't Shoal's: %w", err))
-				}
-			}
+		if p.hostEnd == 0 && dev.Attrs().Name == reserved.DevVXLAN {
+			errs = append(errs, d.forgetPeers(p.vni))
 		}
 	}
-	if !fast || p.vxlan == 0 {
-		return errors.Join(errs...)
-	}
-	for key, value := range sysctls {
-		if err := nl.SetSysctl(key, value); err != nil {
-			return errors.Join(append(errs, err)...) // without them connections would break
-		}
-	}
-	return errors.Join(append(errs, d.attach(p.constants, p.links))...)
+	return errors.Join(errs...)
 }

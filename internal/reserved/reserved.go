@@ -66,9 +66,10 @@ var (
 	Through   = Hook{Host, TableMembers, "forward", Filter, Forward, 0, "keeps tasks from other nodes' VXLAN and agents' ports"}
 	RawIn     = Hook{Host, TableMembers, "untracked-in", Filter, Prerouting, -300, "keeps VXLAN out of conntrack"}
 	RawOut    = Hook{Host, TableMembers, "untracked-out", Filter, Output, -300, "keeps VXLAN out of conntrack"}
-	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the agent's socket"}
-	TaskIn    = Hook{Task, TableTask, "untracked-in", Filter, Prerouting, -300, "keeps all but loopback out of conntrack"}
-	TaskOut   = Hook{Task, TableTask, "untracked-out", Filter, Output, -300, "keeps all but loopback out of conntrack"}
+	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the agent's socket (with NAT only)"}
+	DNSPorts  = Hook{Task, TableTask, "name-server", Filter, Output, -300, "sends DNS queries to the agent's socket and back, without conntrack"}
+	TaskIn    = Hook{Task, TableTask, "untracked-in", Filter, Prerouting, -300, "keeps all but loopback out of conntrack (with NAT only)"}
+	TaskOut   = Hook{Task, TableTask, "untracked-out", Filter, Output, -300, "keeps all but loopback out of conntrack (with NAT only)"}
 
 	// Package policy/nft.
 	Policy = Hook{Network, TablePolicy, "policy", Filter, Prerouting, -90, "refuses connections that no rule of their services allows, after NAT"}
@@ -102,7 +103,7 @@ var (
 )
 
 // Hooks lists all of them.
-var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, TaskIn, TaskOut, Policy,
+var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, TaskIn, TaskOut, Policy,
 	Balance, Refuse, Hairpin, Marks, FromIPVS, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away}
 
 // nftables tables. Those of the host begin with the instance's name.
@@ -140,10 +141,14 @@ const (
 	DevWireGuard = "shw"
 )
 
-// The eBPF program of package fastpath/tc.
+// The eBPF programs of package fastpath/tc.
 const (
 	FastPath         = "shoal-fast" // and a digest: name of its filters
 	FastPathPriority = 1
+	// MarkBypass and a small number marks packets between two programs of the host bypass.
+	MarkBypass uint32 = 0x70000000
+	// IndexBypass is the tc_index of packets that the host bypass learns from.
+	IndexBypass uint16 = 0x5368
 )
 
 // Numbers of routes and rules (rtnetlink(7)).
@@ -184,7 +189,10 @@ var Values = []Value{
 	{"device", Network, DevTask + "*", "the network's end of a task's veth pair"},
 	{"device", Host, DevEgress + "*", "the host's end of a network's egress link"},
 	{"device", Network, DevTemp + "*", "a device that is being made"},
-	{"filter", Network, FastPath + "-*", "eBPF program at the ingress of vx and shp*: established connections pass by the hooks (clsact, priority 1)"},
+	{"filter", Network, FastPath + "-*", "eBPF programs on vx, out and shp*: established connections pass by the hooks (clsact, priority 1)"},
+	{"filter", Host, FastPath + "-*", "eBPF program on sho*: passes VXLAN of the host bypass to the underlay's device"},
+	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},
+	{"tc_index", Host, fmt.Sprintf("%#x", IndexBypass), "VXLAN packets that the host bypass learns from"},
 	{"device", Host, DevWireGuard + "*", "WireGuard device for encrypted networks, by generation of keys"},
 	{"VNI", Host, fmt.Sprintf("%#x", spec.EncryptedVNI), "and a network's VNI: packets of encrypted networks"},
 	{"address", Host, spec.EncryptedPrefix, "nodes inside of WireGuard"},
@@ -195,6 +203,7 @@ var Values = []Value{
 	{"mark", Network, MarkLeastConn, "the same, with load balancing mode least-conn (IPVS)"},
 	{"mark", Network, MarkHash, "the same, with load balancing mode hash or random (IPVS)"},
 	{"mark", Network, spec.NodeMarkBase, "and a node's number: connections to published ports that entered by the node; 0: by this one"},
+	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass"},
 	{"conntrack zone", Network, 1, "to 16382: connections that entered by the node of this number"},
 	{"routing table", Network, TableReplies, "and a node's number: replies to connections that entered by the node"},
 	{"rule priority", Network, RuleReplies, "leads replies to the node's routing table"},

@@ -7,28 +7,42 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
 )
 
-// fastPath says that later packets of the connection pass by the rules here, if the device where
-// the packet came in has the program of package fastpath/tc. The program leaves published ports,
-// and what leaves the network, to the rules.
+// fastPath says which packets of the connection the programs of package fastpath/tc take. They
+// leave a task's connections to the outside to the rules.
 func (w *walk) fastPath(r *route) {
 	p := w.p
-	if p.IIFIndex == 0 || r.dev == reserved.DevOut || p.Mark != 0 || p.Dst().Addr().Is6() || p.Proto() != unix.IPPROTO_TCP && p.Proto() != unix.IPPROTO_UDP {
+	if w.at.Netns == "" || p.Dst().Addr().Is6() || p.Proto() != unix.IPPROTO_TCP && p.Proto() != unix.IPPROTO_UDP {
 		return
 	}
-	l, err := netlink.LinkByIndex(p.IIFIndex)
-	if err != nil {
-		return
+	if r.dev != reserved.DevOut && (p.Mark == 0 || p.Mark == spec.NodeMarkBase) {
+		if name := fastProgram(p.IIFIndex, netlink.HANDLE_MIN_INGRESS); name != "" {
+			w.step("fast path", "once both sides have answered, the connection's packets bypass these rules", name)
+		}
 	}
-	fs, err := netlink.FilterList(l, netlink.HANDLE_MIN_INGRESS)
+	if r.dev == reserved.DevVXLAN && p.Proto() == unix.IPPROTO_TCP {
+		if name := fastProgram(r.index, netlink.HANDLE_MIN_EGRESS); name != "" {
+			w.step("host bypass", "after the host has passed a packet to or from that node, others may skip the host's rules for 0.1 s", name)
+		}
+	}
+}
+
+// fastProgram describes the fast path's program at one side of a device, or returns "".
+func fastProgram(dev int, side uint32) string {
+	l, err := netlink.LinkByIndex(dev)
 	if err != nil {
-		return // no such qdisc
+		return ""
+	}
+	fs, err := netlink.FilterList(l, side)
+	if err != nil {
+		return "" // no such qdisc
 	}
 	for _, f := range fs {
 		if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, reserved.FastPath+"-") {
-			w.step("fast path", "once both sides have answered, the connection's packets bypass these rules", "eBPF program "+b.Name+" on "+l.Attrs().Name)
-			return
+			return "eBPF program " + b.Name + " on " + l.Attrs().Name
 		}
 	}
+	return ""
 }

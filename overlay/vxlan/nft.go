@@ -377,7 +377,10 @@ func delGuard(o overlay.Guard) error {
 // has. Those that are not loopback's are translated by nobody in here: they are
 // spared it, which is an eighth of the cost of a short connection. (IPv6 is not
 // tracked, as nothing asks for it.)
-func redirectRules(port uint16) nft.Ruleset {
+func redirectRules(o overlay.Redirect) nft.Ruleset {
+	if o.Stateless {
+		return statelessRedirect(o.Port)
+	}
 	var rules []nft.Rule
 	for _, proto := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
 		rules = append(rules, r(
@@ -386,7 +389,7 @@ func redirectRules(port uint16) nft.Ruleset {
 			nft.Of(
 				nft.LoadTransport(1, 2, 2), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{0, 53}},
 				&expr.Immediate{Register: 1, Data: overlay.DNSAddr.AsSlice()},
-				&expr.Immediate{Register: 2, Data: []byte{byte(port >> 8), byte(port)}},
+				&expr.Immediate{Register: 2, Data: []byte{byte(o.Port >> 8), byte(o.Port)}},
 				&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, RegProtoMin: 2},
 			)))
 	}
@@ -402,6 +405,6 @@ func observeRedirect(o overlay.Redirect) (*overlay.Redirect, error) {
 	if err != nil || t == nil {
 		return nil, err
 	}
-	o.Fault = redirectRules(o.Port).Fault(t)
+	o.Fault = redirectRules(o).Fault(t)
 	return &o, nil
 }

@@ -44,7 +44,7 @@ func probe() error {
 	if err := filterRules(overlay.Filter{Subnets: "10.0.0.0/24", Out: true}).Write(); err != nil {
 		return missing("nftables with NAT in family inet (5.2 or later)", "nft_chain_nat nft_masq nft_ct", "CONFIG_NF_TABLES_INET, CONFIG_NFT_NAT, CONFIG_NFT_MASQ, CONFIG_NFT_CT", err)
 	}
-	if err := redirectRules(5353).Write(); err != nil {
+	if err := redirectRules(overlay.Redirect{Port: 5353}).Write(); err != nil {
 		return missing("nftables NAT", "nft_chain_nat nft_nat", "CONFIG_NFT_NAT", err)
 	}
 	if err := hostRules("probe", &[]string{"probe2"}).Write(); err != nil {

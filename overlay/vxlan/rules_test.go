@@ -12,5 +12,6 @@ func TestRules(t *testing.T) {
 	nfttest.Text(t, "testdata/rules.txt",
 		filterRules(overlay.Filter{Subnets: "10.0.1.0/24 fd00::/64", Out: true, Alone: "10.0.1.1/32"}),
 		membersRules(overlay.Members{Table: "shoal-members", Port: 4789, Peers: "192.0.2.1", VNIs: "4096", Agents: "192.0.2.1:2377"}),
-		hostRules("shoal-egress", &[]string{"eth0"}), host6Rules("shoal-egress6", &[]string{"eth0"}), redirectRules(5353))
+		hostRules("shoal-egress", &[]string{"eth0"}), host6Rules("shoal-egress6", &[]string{"eth0"}), redirectRules(overlay.Redirect{Port: 5353}))
+	nfttest.Text(t, "testdata/stateless.txt", redirectRules(overlay.Redirect{Port: 5353, Stateless: true}))
 }

@@ -97,8 +97,11 @@ func (d *Dataplane) readStrays(w *wants, p *place, s *space, changed nl.Kind) er
 		if err != nil {
 			return fmt.Errorf("list queueing disciplines: %w", err)
 		}
-		if d.cfg.FastPath && w.network != "" {
-			list = slices.DeleteFunc(list, func(q netlink.Qdisc) bool { return q.Type() == "clsact" })
+		if d.cfg.FastPath {
+			list = slices.DeleteFunc(list, func(q netlink.Qdisc) bool {
+				l := p.byIndex[q.Attrs().LinkIndex]
+				return q.Type() == "clsact" && (w.network != "" || w.ns == "" && l != nil && strings.HasPrefix(l.Attrs().Name, overlay.HostPrefix))
+			})
 		}
 		p.qdiscs = list
 	}

@@ -63,7 +63,7 @@ type Config struct {
 	// Notices tell what changed since it was read. nil: everything is read in
 	// every Observe.
 	Notices *nl.Notices
-	// FastPath: package fastpath/tc looks after the clsact qdiscs of networks.
+	// FastPath: package fastpath/tc looks after the clsact qdiscs of networks and egress links.
 	FastPath bool
 }
 
@@ -291,7 +291,7 @@ func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 	case overlay.Filter:
 		return d.do(o.Netns, func() error { return putFilter(o) })
 	case overlay.Redirect:
-		return d.do(o.Netns, func() error { return redirectRules(o.Port).Write() })
+		return d.do(o.Netns, func() error { return redirectRules(o).Write() })
 	case overlay.Guard:
 		return d.do(o.Netns, func() error { return putGuard(o) })
 	case overlay.VXLAN:

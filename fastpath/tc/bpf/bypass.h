@@ -1,0 +1,299 @@
+// The host bypass: VXLAN without the VXLAN device and the host's IP stack. See doc.go.
+#pragma once
+
+#include "packet.h"
+
+const volatile __u32 vxlan;    // index of the network's VXLAN device
+const volatile __u32 way_out;  // of its egress link; 0: none
+const volatile __u32 host_end; // of that link in the host's namespace; 0: the network has no bypass
+const volatile __u32 vni;
+const volatile __u16 port;        // of VXLAN
+const volatile __u32 bypass_mark; // reserved.MarkBypass
+const volatile __u16 by_kernel;   // reserved.IndexBypass
+const volatile bool may_send;     // the underlay's device can send what encapsulate makes
+
+// Marks tell the next program what to do with a packet. A veth clears marks and bpf_redirect_peer
+// doesn't, so nothing in another namespace can set them.
+#define RECEIVED (bypass_mark | 1)   // decapsulated
+#define TO_SEND (bypass_mark | 2)    // to be encapsulated
+#define FOR_WIRE (bypass_mark | 3)   // encapsulated; cb[0] has the underlay's device
+#define FOR_KERNEL (bypass_mark | 4) // left to the VXLAN device
+
+#define ADJ_ROOM_DECAP_L4_UDP (1 << 10) // BPF_F_ADJ_ROOM_DECAP_L4_UDP
+#define VXLAN_FLAGS bpf_htonl(1 << 27)  // RFC 7348, section 5
+#define ECN_CE 3                        // RFC 3168; also the mask of the field
+#define ECN_ECT0 2
+#define PACKET_HOST 0
+#define PAUSE (50 * hold) // of the bypass, after a packet was lost in it
+
+struct outer {
+	struct ethhdr eth;
+	struct iphdr ip;
+	struct udphdr udp;
+	__be32 flags, vni;
+} __attribute__((packed, aligned(2)));
+
+struct tunneled {
+	struct outer outer;
+	struct headers inner;
+} __attribute__((packed, aligned(2)));
+
+// peer_key is another node in one network.
+struct peer_key {
+	__u32 vni;
+	__u16 mac[ETH_ALEN / 2]; // of its VXLAN device
+	__u16 zero;
+};
+
+// peer is what the kernel has lately done with packets to and from another node.
+struct peer {
+	__u64 sent_until;  // jiffies: it sent a packet with these headers on this device
+	__u64 heard_until; // it delivered a packet to the VXLAN device
+	__u32 dev, host_end;
+	__u32 size; // of the largest inner packet that it sent in one piece
+	__u16 own[ETH_ALEN / 2];
+	__u16 headers[sizeof(struct outer) / 2];
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 8192);
+	__type(key, struct peer_key);
+	__type(value, struct peer);
+} peers SEC(".maps");
+
+// crossing is 1 while this CPU passes a packet from one end of an egress link to the other.
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u64);
+} crossing SEC(".maps");
+
+// paused has the jiffies until which no packet takes the bypass.
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u64);
+} paused SEC(".maps");
+
+static __always_inline __u64 *only(void *map)
+{
+	__u32 zero = 0;
+	return bpf_map_lookup_elem(map, &zero);
+}
+
+static __always_inline void set_crossing(bool is)
+{
+	__u64 *c = only(&crossing);
+	if (c)
+		*c = is;
+}
+
+// intact tells whether packets may take the bypass. If the last one never arrived, an egress link
+// is down or lacks its program, and the kernel takes over.
+static __always_inline bool intact(__u64 now)
+{
+	__u64 *lost = only(&crossing), *until = only(&paused);
+	if (!lost || !until)
+		return false;
+	if (*lost) {
+		*lost = 0;
+		*until = now + PAUSE;
+	}
+	return now >= *until;
+}
+
+static __always_inline int cross(struct __sk_buff *skb, __u32 dev, __u32 mark)
+{
+	set_crossing(true);
+	skb->mark = mark;
+	return bpf_redirect_peer(dev, 0);
+}
+
+static __always_inline struct peer_key key_of(__u32 network, const void *mac)
+{
+	const __u16 *m = mac;
+	return (struct peer_key){network, {m[0], m[1], m[2]}};
+}
+
+static __always_inline struct peer *peer_of(__u32 network, const void *mac)
+{
+	struct peer_key key = key_of(network, mac);
+	return bpf_map_lookup_elem(&peers, &key);
+}
+
+// is_tcp selects what takes the bypass. A packet can overtake another when the way changes, which
+// TCP hides from programs.
+static __always_inline bool is_tcp(const struct headers *h)
+{
+	return h->eth.h_proto == bpf_htons(ETH_P_IP) && PLAIN(h->ip) && h->ip.protocol == IPPROTO_TCP;
+}
+
+// sendable tells whether the kernel has lately sent such a packet to a peer.
+static __always_inline bool sendable(struct __sk_buff *skb, const struct headers *h, const struct peer *p)
+{
+	__u64 now = bpf_jiffies64();
+	return now < p->sent_until && wire_size(skb, h) <= p->size && skb->len - ETH_HLEN + sizeof(struct outer) <= 0xffff && intact(now);
+}
+
+// heard notes that the kernel has delivered a packet to the VXLAN device.
+static __always_inline void heard(const struct headers *h)
+{
+	struct peer *p = peer_of(vni, h->eth.h_source);
+	__u64 until = bpf_jiffies64() + hold;
+	if (p && p->heard_until != until)
+		p->heard_until = until;
+}
+
+static __always_inline int to_kernel(struct __sk_buff *skb)
+{
+	skb->mark = FOR_KERNEL;
+	return bpf_redirect(vxlan, 0);
+}
+
+// encapsulate sends a packet to another node: by the bypass, or else by the VXLAN device.
+static __always_inline int encapsulate(struct __sk_buff *skb)
+{
+	struct headers *h = first(skb, sizeof(*h));
+	struct peer *p = h && is_tcp(h) ? peer_of(vni, h->eth.h_dest) : NULL;
+	if (!p || !sendable(skb, h, p))
+		return to_kernel(skb);
+
+	// The source port is the one that the VXLAN device takes from the default range of ports,
+	// so that routers choose the same path for both.
+	__u32 hash = bpf_get_hash_recalc(skb);
+	__u16 sport = 32768 + ((__u64)(hash ^ hash << 16) * (60999 - 32768) >> 32);
+	if (bpf_skb_adjust_room(skb, sizeof(struct outer), BPF_ADJ_ROOM_MAC,
+				BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
+					BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH | BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN)))
+		return to_kernel(skb);
+	struct tunneled *t = first(skb, sizeof(*t));
+	if (!t)
+		return TC_ACT_SHOT; // never: it was that long before
+	struct outer *o = &t->outer;
+	__builtin_memcpy(&t->inner.eth, &o->eth, ETH_HLEN);
+	__builtin_memcpy(o, p->headers, sizeof(*o));
+	__u8 ecn = t->inner.ip.tos & ECN_CE;
+	o->ip.tos = (o->ip.tos & ~ECN_CE) | (ecn == ECN_CE ? ECN_ECT0 : ecn);
+	o->ip.tot_len = bpf_htons(skb->len - ETH_HLEN);
+	o->ip.id = bpf_get_prandom_u32();
+	o->ip.check = 0;
+	o->ip.check = ip_checksum(&o->ip);
+	o->udp.source = bpf_htons(sport);
+	o->udp.len = bpf_htons(skb->len - ETH_HLEN - sizeof(o->ip));
+	o->udp.check = 0;
+	skb->tc_index = 0;
+	skb->cb[0] = p->dev;
+	return cross(skb, way_out, FOR_WIRE);
+}
+
+// shoal_send is at the egress of a network's VXLAN device. It takes packets that have passed the
+// network's rules to the bypass, and tags the others for shoal_learn.
+SEC("tc")
+int shoal_send(struct __sk_buff *skb)
+{
+	bool for_kernel = skb->mark == FOR_KERNEL;
+	if (for_kernel)
+		skb->mark = 0;
+	struct headers *h = first(skb, sizeof(*h));
+	if (!h || !is_tcp(h))
+		return TC_ACT_UNSPEC;
+	struct peer_key key = key_of(vni, h->eth.h_dest);
+	struct peer *p = bpf_map_lookup_elem(&peers, &key);
+	if (!p) {
+		struct peer unknown = {.host_end = host_end};
+		bpf_map_update_elem(&peers, &key, &unknown, BPF_NOEXIST);
+	} else if (p->host_end != host_end) {
+		p->host_end = host_end;
+	} else if (!for_kernel && sendable(skb, h, p)) {
+		skb->mark = TO_SEND;
+		return bpf_redirect(way_out, BPF_F_INGRESS); // only an ingress can use bpf_redirect_peer
+	}
+	skb->tc_index = by_kernel;
+	return TC_ACT_UNSPEC;
+}
+
+// shoal_cross is at the ingress of the host's end of an egress link.
+SEC("tc")
+int shoal_cross(struct __sk_buff *skb)
+{
+	if (skb->mark != FOR_WIRE)
+		return TC_ACT_UNSPEC;
+	set_crossing(false);
+	skb->mark = 0;
+	return bpf_redirect(skb->cb[0], 0);
+}
+
+// tunneled_tcp returns the headers of TCP in VXLAN, or NULL for other packets.
+static __always_inline const struct tunneled *tunneled_tcp(struct __sk_buff *skb)
+{
+	const struct tunneled *t = first(skb, sizeof(*t));
+	if (!t || t->outer.ip.protocol != IPPROTO_UDP || t->outer.udp.dest != bpf_htons(port) || t->outer.eth.h_proto != bpf_htons(ETH_P_IP) ||
+	    !PLAIN(t->outer.ip) || t->outer.flags != VXLAN_FLAGS || skb->vlan_present || !is_tcp(&t->inner))
+		return NULL;
+	return t;
+}
+
+// shoal_learn is at the egress of the underlay's device. It keeps the headers that the kernel gave
+// a packet of shoal_send. No socket can set tc_index, and forwarded packets have an ingress device.
+SEC("tcx/egress")
+int shoal_learn(struct __sk_buff *skb)
+{
+	if (skb->tc_index != by_kernel || skb->ingress_ifindex)
+		return TC_ACT_UNSPEC;
+	skb->tc_index = 0;
+	const struct tunneled *t = tunneled_tcp(skb);
+	struct peer *p = t ? peer_of(bpf_ntohl(t->outer.vni) >> 8, t->inner.eth.h_dest) : NULL;
+	if (!p)
+		return TC_ACT_UNSPEC;
+	__u64 now = bpf_jiffies64();
+	// The host's rules may mark VXLAN for its queueing disciplines. The bypass would lose that mark.
+	__u32 size = may_send && !skb->mark ? wire_size(skb, &t->inner) : 0;
+	if (now < p->sent_until) {
+		if (size > p->size)
+			p->size = size;
+		return TC_ACT_UNSPEC;
+	}
+	__builtin_memcpy(p->headers, &t->outer, sizeof(t->outer));
+	__builtin_memcpy(p->own, t->inner.eth.h_source, ETH_ALEN);
+	p->dev = skb->ifindex;
+	p->size = size;
+	__sync_lock_test_and_set(&p->sent_until, now + hold); // last: other CPUs read the rest after it
+	return TC_ACT_UNSPEC;
+}
+
+// shoal_receive is at the ingress of the underlay's device. It decapsulates what comes from where
+// the kernel sends a peer's packets to, while the kernel accepts that peer's packets.
+SEC("tcx/ingress")
+int shoal_receive(struct __sk_buff *skb)
+{
+	const struct tunneled *t = tunneled_tcp(skb);
+	if (!t || skb->pkt_type != PACKET_HOST)
+		return TC_ACT_UNSPEC;
+	const struct outer *o = &t->outer;
+	const struct peer *p = peer_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source);
+	__u64 now = bpf_jiffies64();
+	if (!p || now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex)
+		return TC_ACT_UNSPEC;
+	const struct outer *sent = (const void *)p->headers;
+	const __u16 *to = (const void *)t->inner.eth.h_dest;
+	if (o->ip.saddr != sent->ip.daddr || o->ip.daddr != sent->ip.saddr || o->vni != sent->vni || to[0] != p->own[0] || to[1] != p->own[1] ||
+	    to[2] != p->own[2])
+		return TC_ACT_UNSPEC;
+	// The kernel deals with damaged packets, and copies signs of congestion inward (RFC 6040).
+	__u8 ecn = o->ip.tos & ECN_CE;
+	if (bpf_ntohs(o->ip.tot_len) != skb->len - ETH_HLEN || ip_checksum(&o->ip) || (ecn && ecn != (t->inner.ip.tos & ECN_CE)) || !intact(now))
+		return TC_ACT_UNSPEC;
+
+	__u16 macs[ETH_ALEN];
+	__builtin_memcpy(macs, to, sizeof(macs));
+	if (bpf_skb_adjust_room(skb, -(int)sizeof(*o), BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | ADJ_ROOM_DECAP_L4_UDP))
+		return TC_ACT_UNSPEC;
+	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); // the device may have checked the outer checksum only
+	// Not by a pointer: the kernel would then make every packet of the host writable first.
+	if (bpf_skb_store_bytes(skb, 0, macs, sizeof(macs), 0))
+		return TC_ACT_SHOT;
+	return cross(skb, p->host_end, RECEIVED);
+}

@@ -1,0 +1,50 @@
+// Looking routes up. The kernel's answers are kept for a moment.
+#pragma once
+
+#include "packet.h"
+
+const volatile __u64 cookie; // of the namespace: all networks share the map
+
+#define AF_INET 2
+#define FIB_LOOKUP_TBID (1 << 3) // BPF_FIB_LOOKUP_TBID; older kernels than 6.5 find no route with it
+#define ROUTES_BITS 11
+
+struct route {
+	__u64 cookie;
+	__u64 until; // jiffies; 64 bits never come round
+	__be32 dst;
+	__u32 table;
+	__u32 dev;
+	__u16 mtu; // 0: the neighbour is unknown, so nothing fits
+	__u16 macs[ETH_ALEN]; // as in an Ethernet header
+};
+
+// Addresses that share a place displace each other.
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1 << ROUTES_BITS);
+	__type(key, __u32);
+	__type(value, struct route);
+} routes SEC(".maps");
+
+// route_to returns the route to an address in a table (0: the main table), or NULL if there is none.
+// The result is valid until the next call.
+static __always_inline const struct route *route_to(struct __sk_buff *skb, __be32 dst, __u32 table)
+{
+	__u32 place = (bpf_ntohl(dst) + (table << 16) + ((__u32)cookie << 8)) * 0x9e3779b1 >> (32 - ROUTES_BITS);
+	struct route *r = bpf_map_lookup_elem(&routes, &place);
+	__u64 now = bpf_jiffies64();
+	if (!r || (r->cookie == cookie && r->dst == dst && r->table == table && now < r->until))
+		return r;
+
+	// With a length the lookup returns the route's MTU.
+	struct bpf_fib_lookup q = {.family = AF_INET, .ifindex = skb->ifindex, .ipv4_dst = dst, .tot_len = sizeof(struct iphdr)};
+	*(__u32 *)&q.h_vlan_proto = table; // tbid, in newer headers
+	long rc = bpf_fib_lookup(skb, &q, sizeof(q), table ? BPF_FIB_LOOKUP_DIRECT | FIB_LOOKUP_TBID : 0);
+	if (rc != BPF_FIB_LKUP_RET_SUCCESS && rc != BPF_FIB_LKUP_RET_NO_NEIGH)
+		return NULL;
+	*r = (struct route){.cookie = cookie, .until = now + hold, .dst = dst, .table = table, .dev = q.ifindex, .mtu = rc ? 0 : q.mtu_result};
+	__builtin_memcpy(r->macs, q.dmac, ETH_ALEN);
+	__builtin_memcpy(r->macs + ETH_ALEN / 2, q.smac, ETH_ALEN);
+	return r;
+}

@@ -1,0 +1,194 @@
+package tc
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/btf"
+	"github.com/cilium/ebpf/link"
+	"github.com/safchain/ethtool"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/reserved"
+)
+
+// CanBypass reports whether the kernel supports the host bypass. Older kernels let a program remove
+// VXLAN's headers, but would later split the packet as if it still had them.
+func CanBypass() bool { return canBypass() }
+
+var canBypass = sync.OnceValue(func() bool {
+	types, err := btf.LoadKernelSpec()
+	var flags *btf.Enum
+	return err == nil && types.TypeByName("bpf_adj_room_flags", &flags) == nil &&
+		slices.Contains(flags.Values, btf.EnumValue{Name: "BPF_F_ADJ_ROOM_DECAP_L4_UDP", Value: 1 << 10})
+})
+
+// underlay is the device where VXLAN leaves the node. The zero value stands for no bypass.
+type underlay struct {
+	index   int
+	port    uint16
+	maySend bool
+}
+
+// host is what was last read of the host's namespace.
+type host struct {
+	stamp    nl.Stamp
+	due      time.Time
+	addr     netip.AddrPort
+	underlay underlay
+	ends     map[int]device // of egress links, by index
+}
+
+// readHost updates d.host if it may have changed.
+func (d *Dataplane) readHost(addr netip.AddrPort) error {
+	stamp, ok := d.cfg.Notices.At(d.cfg.Host, "")
+	if ok && d.host.addr == addr && time.Now().Before(d.host.due) && stamp.Since(d.host.stamp)&(nl.Links|nl.Addrs|nl.Qdiscs) == 0 {
+		return nil
+	}
+	h := host{stamp: stamp, due: time.Now().Add(sweepPeriod), addr: addr, ends: map[int]device{}}
+	err := nl.Do(d.cfg.Host, func() error {
+		links, err := nl.Dump(netlink.LinkList)
+		if err != nil {
+			return fmt.Errorf("list devices: %w", err)
+		}
+		if h.underlay, err = findUnderlay(addr, links); err != nil {
+			return err
+		}
+		ends, err := readFilters(slices.DeleteFunc(links, func(l netlink.Link) bool { return !strings.HasPrefix(l.Attrs().Name, reserved.DevEgress) }))
+		for _, e := range ends {
+			h.ends[e.Attrs().Index] = e
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("fast path: %w", err)
+	}
+	d.host = h
+	return nil
+}
+
+// findUnderlay finds the Ethernet device that has an address.
+func findUnderlay(addr netip.AddrPort, links []netlink.Link) (underlay, error) {
+	if !addr.IsValid() {
+		return underlay{}, nil
+	}
+	addrs, err := nl.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_INET) })
+	if err != nil {
+		return underlay{}, fmt.Errorf("list addresses: %w", err)
+	}
+	i := slices.IndexFunc(addrs, func(a netlink.Addr) bool { return a.IP.Equal(net.IP(addr.Addr().AsSlice())) })
+	for _, l := range links {
+		if a := l.Attrs(); i >= 0 && a.Index == addrs[i].LinkIndex && a.EncapType == "ether" {
+			return underlay{index: a.Index, port: addr.Port(), maySend: maySend(l)}, nil
+		}
+	}
+	return underlay{}, nil
+}
+
+// maySend reports whether a device can send packets that a program has encapsulated. A program can't
+// tell drivers where the outer UDP header is, so cards that offload tunnels get the kernel's packets.
+func maySend(l netlink.Link) bool {
+	if l.Type() == "veth" {
+		return true
+	}
+	e, err := ethtool.NewEthtool()
+	if err != nil {
+		return false
+	}
+	defer e.Close()
+	features, err := e.FeaturesWithState(l.Attrs().Name)
+	offload, known := features["tx-udp_tnl-segmentation"]
+	return err == nil && known && !offload.Available && !offload.Active
+}
+
+// attached is the programs on the underlay's device. The device isn't Shoal's, so they are attached
+// by links, which leave its filters alone and end with this process.
+type attached struct {
+	to    underlay
+	links []link.Link
+}
+
+// is reports whether the programs are those for u, and still attached.
+func (a *attached) is(u underlay) bool {
+	return a.to == u && !slices.ContainsFunc(a.links, func(l link.Link) bool {
+		info, err := l.Info()
+		return err != nil || info.TCX() == nil || int(info.TCX().Ifindex) != u.index
+	})
+}
+
+func (a *attached) close() (err error) {
+	for _, l := range a.links {
+		err = errors.Join(err, l.Close())
+	}
+	*a = attached{}
+	return err
+}
+
+// attachUnderlay moves the programs to a device, or removes them.
+func (d *Dataplane) attachUnderlay(u underlay) error {
+	if err := d.attached.close(); err != nil || u.index == 0 {
+		return err
+	}
+	c, err := baseConstants()
+	if err != nil {
+		return err
+	}
+	c.port, c.maySend = u.port, u.maySend
+	ps := d.programs(c)
+	defer ps.close()
+	for name, at := range map[string]ebpf.AttachType{progLearn: ebpf.AttachTCXEgress, progReceive: ebpf.AttachTCXIngress} {
+		p, err := ps.get(name)
+		if err != nil {
+			return errors.Join(err, d.attached.close())
+		}
+		var l link.Link
+		err = nl.Do(d.cfg.Host, func() (err error) {
+			l, err = link.AttachTCX(link.TCXOptions{Interface: u.index, Program: p, Attach: at, Anchor: link.Tail()})
+			return err
+		})
+		if err != nil {
+			return errors.Join(fmt.Errorf("attach an eBPF program to the underlay's device: %w: start the agent with --fast-path network to do without", err), d.attached.close())
+		}
+		d.attached.links = append(d.attached.links, l)
+	}
+	d.attached.to = u
+	return nil
+}
+
+// forgetPeers ends a network's bypass at once.
+func (d *Dataplane) forgetPeers(vni uint32) error {
+	peers := d.maps["peers"]
+	if peers == nil {
+		return nil
+	}
+	var (
+		keys []fastPeerKey
+		key  fastPeerKey
+		peer fastPeer
+	)
+	all := peers.Iterate()
+	for all.Next(&key, &peer) {
+		if key.Vni == vni {
+			keys = append(keys, key)
+		}
+	}
+	err := all.Err()
+	for _, k := range keys {
+		if derr := peers.Delete(k); !errors.Is(derr, ebpf.ErrKeyNotExist) {
+			err = errors.Join(err, derr)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("end the host bypass: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+// Package tc is the fast path of package fastpath in the kernel: eBPF programs (bpf/) on the devices
+// of a network's namespace, and on the underlay's device.
+//
+// A packet passes by its network's rules if
+//
+//   - it is TCP or UDP over IPv4, no fragment, has no IP options, and is no SYN, FIN or RST;
+//   - the route to its source leads back to the device that it came from, so no task can use
+//     another's address; or it comes from the node whose published port its connection entered by;
+//   - conntrack knows its connection, has seen both directions, and hasn't seen it close;
+//   - the routes lead it to a task, a node or the client of a published port, and it isn't too big.
+//
+// All others meet the rules, which drop and count as ever. The program asks conntrack for each
+// packet. It keeps routes for a tenth of a second: so long, at most, packets pass after a route or a
+// neighbour has been removed.
+//
+// # Connection tracking
+//
+// Conntrack sees only some packets of such a connection. So that it forgets none, the program
+// leaves it a packet as soon as the entry's time has shrunk by a sixteenth (TCP) or by 10 s (UDP).
+// And it must not take the packet after those that it missed for one of another connection: see
+// sysctls. These stay when the program is removed, for the connections that used it.
+//
+// # Host bypass
+//
+// TCP between nodes also passes by the VXLAN device and the host's IP stack. It changes namespaces
+// by the network's egress link:
+//
+//	task ─► shoal_fast ─────────────────────► encapsulate ─► shoal_cross ─► underlay
+//	            └─► rules ─► shoal_send ──────────┘                            ▲
+//	                             └─► VXLAN device ─► host's rules ─► shoal_learn
+//
+//	underlay ─► shoal_receive ─► shoal_fast ─► task, or the network's rules
+//	                 └─► host's rules ─► VXLAN device ─► shoal_fast
+//
+// The bypass decides nothing. For each other node and network, it repeats for a tenth of a second
+// what the kernel did with a packet. If the host's firewall drops VXLAN, IPsec encrypts it, or a route
+// leads it to another device, shoal_learn sees no packet, and there is nothing to repeat.
+//
+// # Who owns it
+//
+// A filter's name has a digest of the programs and their constants. So the next agent knows whether
+// a program is right, and replaces another in one step. The bypass ends with its agent, and the next
+// agent replaces the programs that used it. The kernel removes a filter with its device. An agent
+// without the fast path removes filters as strays (package overlay/vxlan).
+package tc

@@ -1,0 +1,161 @@
+package tc
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/btf"
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Names of the programs in bpf/.
+const (
+	progFast    = "shoal_fast"
+	progSend    = "shoal_send"
+	progCross   = "shoal_cross"
+	progLearn   = "shoal_learn"
+	progReceive = "shoal_receive"
+)
+
+// constants are those of the programs of one network, or of the underlay. bpf/ describes them.
+type constants struct {
+	vxlan, wayOut, hostEnd, vni uint32
+	tcpLeft, udpLeft, hold      uint32
+	cookie                      uint64
+	port                        uint16
+	maySend                     bool
+	owner                       uint64 // Dataplane.id, if the programs need that Dataplane's maps
+	jiffy                       time.Duration
+}
+
+// hold is how long the programs keep an answer of the kernel.
+const hold = 100 * time.Millisecond
+
+// baseConstants returns the constants that all programs have.
+func baseConstants() (constants, error) {
+	var res unix.Timespec // of the clock that advances with jiffies
+	if err := unix.ClockGetres(unix.CLOCK_MONOTONIC_COARSE, &res); err != nil || res.Nano() <= 0 {
+		return constants{}, fmt.Errorf("length of a jiffy: %w", err)
+	}
+	jiffy := time.Duration(res.Nano())
+	return constants{jiffy: jiffy, hold: uint32(max(hold/jiffy, 1))}, nil
+}
+
+// readConstants reads what follows from the namespace's sysctls.
+func readConstants() (c constants, err error) {
+	if c, err = baseConstants(); err != nil {
+		return c, err
+	}
+	if c.cookie, err = cookie(); err != nil {
+		return c, fmt.Errorf("number of the network namespace: %w", err)
+	}
+	left := func(key string, less func(s int64) int64) uint32 {
+		v, serr := nl.Sysctl(key)
+		s, perr := strconv.ParseInt(v, 10, 32)
+		if err = errors.Join(err, serr); serr != nil || perr != nil {
+			return math.MaxInt32 // no entry has that much
+		}
+		return uint32(min((s-less(s))*int64(time.Second)/int64(c.jiffy), math.MaxInt32))
+	}
+	c.tcpLeft = left("net.netfilter.nf_conntrack_tcp_timeout_established", func(s int64) int64 { return s / 16 })
+	c.udpLeft = left("net.netfilter.nf_conntrack_udp_timeout_stream", func(s int64) int64 { return min(10, s/2) })
+	return c, err
+}
+
+// cookie is a number that no other network namespace has, or had since the machine booted.
+func cookie() (uint64, error) {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer unix.Close(fd)
+	return unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE)
+}
+
+var objectDigest = sync.OnceValue(func() [sha256.Size]byte { return sha256.Sum256(_FastBytes) })
+
+// name is that of the programs' filters. It differs if a program or a constant does.
+func (c constants) name() string {
+	sum := sha256.Sum256(fmt.Append(nil, objectDigest(), c))
+	return fmt.Sprintf("%s-%x", reserved.FastPath, sum[:6])
+}
+
+// programs loads programs with the same constants, each when it is first needed.
+type programs struct {
+	constants
+	maps   map[string]*ebpf.Map
+	types  *btf.Cache
+	loaded map[string]*ebpf.Program
+	failed error
+}
+
+func (d *Dataplane) programs(c constants) *programs {
+	return &programs{constants: c, maps: d.maps, types: btf.NewCache(), loaded: map[string]*ebpf.Program{}}
+}
+
+// close releases the programs. Filters and links keep theirs.
+func (ps *programs) close() {
+	for _, p := range ps.loaded {
+		_ = p.Close()
+	}
+}
+
+// reuse takes a program that is in the kernel, if it still is. That is much faster than loading it.
+func (ps *programs) reuse(name string, id ebpf.ProgramID) {
+	if id == 0 || ps.loaded[name] != nil {
+		return
+	}
+	if p, err := ebpf.NewProgramFromID(id); err == nil {
+		ps.loaded[name] = p
+	}
+}
+
+func (ps *programs) get(name string) (*ebpf.Program, error) {
+	if ps.loaded[name] == nil && ps.failed == nil {
+		if err := ps.load(name); err != nil {
+			ps.failed = fmt.Errorf("load the eBPF program: %w", err)
+		}
+	}
+	return ps.loaded[name], ps.failed
+}
+
+func (ps *programs) load(name string) error {
+	object, err := loadFast()
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(object.Programs, func(n string, _ *ebpf.ProgramSpec) bool { return n != name })
+	for key, v := range map[string]any{
+		"vxlan": ps.vxlan, "way_out": ps.wayOut, "host_end": ps.hostEnd, "vni": ps.vni, "port": ps.port, "may_send": ps.maySend,
+		"tcp_left": ps.tcpLeft, "udp_left": ps.udpLeft, "hold": ps.hold, "cookie": ps.cookie,
+		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
+		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass,
+	} {
+		if err := object.Variables[key].Set(v); err != nil {
+			return fmt.Errorf("constant %s: %w", key, err)
+		}
+	}
+	all, err := ebpf.NewCollectionWithOptions(object, ebpf.CollectionOptions{MapReplacements: ps.maps, Cache: ps.types})
+	if err != nil {
+		return err
+	}
+	defer all.Close()
+	for _, m := range []string{"routes", "peers", "crossing", "paused"} {
+		if ps.maps[m] == nil {
+			ps.maps[m] = all.DetachMap(m)
+		}
+	}
+	ps.loaded[name] = all.DetachProgram(name)
+	return nil
+}

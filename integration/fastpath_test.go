@@ -1,0 +1,100 @@
+package integration
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalnet/shoal/fastpath/tc"
+	"github.com/shoalnet/shoal/lab"
+)
+
+// onPath runs tests of the shared lab, which has --fast-path auto, in a lab with another value.
+func onPath(t *testing.T, path string, tests map[string]func(*testing.T)) {
+	s := own(t, "fp"+path[:3], lab.Options{AgentArgs: []string{"--fast-path=" + path}})
+	was := theLab
+	defer func() { theLab = was }()
+	theLab = func() (*lab.Lab, error) { return s.Lab, nil }
+	for name, test := range tests {
+		t.Run(name, test)
+	}
+}
+
+// TestRulesAlone: networks are isolated without the fast path, too.
+func TestRulesAlone(t *testing.T) {
+	onlyNative(t)
+	onPath(t, "off", map[string]func(*testing.T){"Isolation": TestIsolation, "ForgedPackets": TestForgedPackets})
+}
+
+// TestIsolationOnEachPath repeats all tests of isolation and raw packets with the other values of
+// --fast-path.
+func TestIsolationOnEachPath(t *testing.T) {
+	long(t)
+	onlyNative(t)
+	for _, path := range []string{"off", "network"} {
+		t.Run(path, func(t *testing.T) {
+			onPath(t, path, map[string]func(*testing.T){
+				"Isolation": TestIsolation, "ForgedPackets": TestForgedPackets, "NoWayBetweenNetworks": TestNoWayBetweenNetworks,
+				"NobodySaysWhatIsTooBig": TestNobodySaysWhatIsTooBig, "PortsAreNotTaken": TestPortsAreNotTaken,
+				"MadeUpNeighbours": TestMadeUpNeighbours, "NoWayAroundRules": TestNoWayAroundRules,
+				"InternalAndICC": TestInternalAndICC, "Policy": TestPolicy,
+			})
+		})
+	}
+}
+
+// TestHostBypass: agents set the bypass up, also after a restart; trace and flows know its
+// connections; and a service's rules end it.
+func TestHostBypass(t *testing.T) {
+	onlyNative(t)
+	if !tc.CanBypass() {
+		t.Skip("the kernel has no host bypass")
+	}
+	t.Parallel()
+	s := own(t, "byp", lab.Options{Nodes: 2})
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 1, "--network app --constraint node.name==node2")
+	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")
+	byKernel := func() int {
+		n, err := strconv.Atoi(s.ok("node2", "ip netns exec %s cat /sys/class/net/vx/statistics/tx_packets", s.ovns("node2", "app")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	expect := func(bypass bool) {
+		t.Helper()
+		s.eventually(30*time.Second, func() error {
+			before := byKernel()
+			if l := s.inTask("c1", "-n 200 http://web/"); l.Failed > 0 {
+				return fmt.Errorf("%+v", l)
+			}
+			n, way := byKernel()-before, s.ok("node1", "shoal trace c1 web:80")
+			if (n < 200) != bypass || strings.Contains(way, "host bypass") != bypass {
+				return fmt.Errorf("want bypass %t: the VXLAN device sent %d packets of 200 answers, and trace says %s", bypass, n, way)
+			}
+			return nil
+		})
+	}
+	expect(true)
+	if out := s.ok("node1", "shoal flows"); !strings.Contains(out, "c1") {
+		t.Errorf("flows: %s", out)
+	}
+	line := s.line("c1", "web", 9000)
+	defer line.close()
+	line.say("before")
+	if err := s.KillAgent("node2"); err != nil {
+		t.Fatal(err)
+	}
+	line.say("without an agent")
+	if err := s.Start(t.Context(), "node2"); err != nil {
+		t.Fatal(err)
+	}
+	expect(true)
+	line.say("with the next agent")
+	s.whoami("db", 1, "--network app --allow-from web")
+	expect(false)
+	line.say("with rules")
+}
