@@ -489,7 +489,7 @@ func TestAnAgentDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.eventually(slow(30*time.Second), func() error {
-		if log, err := os.ReadFile(filepath.Join(s.Nodes()[0].Dir, "agent.log")); err != nil || !strings.Contains(string(log), `"its machine is there"=true`) {
+		if log, err := os.ReadFile(filepath.Join(s.Nodes()[0].Dir, "agent.log")); err != nil || !strings.Contains(string(log), "machine_responds=true") {
 			return fmt.Errorf("node1 does not hold node2 for dead: %v", err)
 		}
 		return nil
