@@ -143,6 +143,10 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 			state = spec.TaskStarting
 		}
 	}
+	if r.task.IsBackend() {
+		_, why = r.backendEndpoint()
+		f.heard = r.backend.listened
+	}
 	if st.Note != "" {
 		why = strings.TrimPrefix(why+"; "+st.Note, "; ")
 	}
@@ -182,6 +186,9 @@ func (r *runner) lookAfter(ctx context.Context) {
 	var wg sync.WaitGroup
 	if looks {
 		wg.Go(func() { r.watchListening(ctx, t) })
+	}
+	if t.Spec.Owner.Foreign() {
+		wg.Go(func() { r.watchBackend(ctx) })
 	}
 	if t.Spec.Health != nil {
 		wg.Go(func() { r.watchHealth(ctx, t.Service != "", t.Spec.Health.WithDefaults()) })

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -119,6 +120,7 @@ type runner struct {
 	asker      atomic.Pointer[dns.Asker]
 	detached   uint64 // attachments that left up to this version are off the network
 	fit        fitness
+	backend    backendState  // of an attached container
 	heard      bool          // who ran it in the foreground knows of its end, or is gone
 	fell       bool          // its program ended by itself, while this agent ran
 	pause      time.Duration // before it was last started again
@@ -182,6 +184,7 @@ func (m *tasks) adopt(ctx context.Context, known []spec.Task) error {
 		}
 		if i := slices.IndexFunc(known, func(k spec.Task) bool { return k.ID == t.ID && k.Run >= t.Run }); i >= 0 {
 			t.Desired, t.Attachments, t.Ports, t.Name, t.Stopping = known[i].Desired, known[i].Attachments, known[i].Ports, known[i].Name, known[i].Stopping
+			t.Unready = known[i].Unready
 		}
 		m.log.Info("adopting task", "task", t.Name, "state", st.State, "pid", st.PID)
 		m.start(t, kept.Asked, &st)
@@ -250,6 +253,7 @@ func (r *runner) heed(t spec.Task) bool {
 	}
 	changed := r.task.Name != t.Name || !reflect.DeepEqual(r.task.Attachments, t.Attachments)
 	r.task.Name, r.task.Attachments, r.task.Ports = t.Name, t.Attachments, t.Ports
+	changed = r.heedBackend(t) || changed
 	r.sees()
 	r.kick()
 	return changed
@@ -263,6 +267,7 @@ func (m *tasks) start(t spec.Task, asked *spec.TaskSpec, found *runtime.Status) 
 	}
 	r := &runner{tasks: m, id: t.ID, wake: make(chan struct{}, 1), task: t, asked: asked, adopting: found != nil}
 	r.status.Run = t.Run
+	r.backend.wake = make(chan struct{}, 1)
 	m.runners[t.ID] = r
 	m.busy.Go(func() { r.run(m.work, found) })
 }
@@ -382,11 +387,14 @@ func (m *tasks) endpoints() []spec.Endpoint {
 		}
 		for _, a := range r.attachments() {
 			state := *r.endpoint
+			if a.Service != "" && state == spec.EndpointActive {
+				state, _ = r.backendEndpoint()
+			}
 			if a.Leaving != 0 {
 				state = spec.EndpointDraining
 			}
 			out = append(out, spec.Endpoint{Task: r.id, TaskName: r.task.Name, Hostname: hostname(r.task),
-				Service: r.task.Service, Slot: r.task.Slot, Network: a.Network, Addrs: a.Addrs, Aliases: a.Aliases, State: state})
+				Service: cmp.Or(r.task.Service, a.Service), Slot: r.task.Slot, Network: a.Network, Addrs: a.Addrs, Aliases: a.Aliases, State: state})
 		}
 	}
 	slices.SortFunc(out, func(a, b spec.Endpoint) int { return cmp.Compare(a.Key(), b.Key()) })
@@ -736,6 +744,11 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		}
 		r.state(spec.TaskPreparing, "")
 	}
+	if found == nil && t.Spec.Owner.Foreign() && t.Status.State >= spec.TaskStarting {
+		if _, err := os.Stat(t.Spec.Owner.Netns); err != nil {
+			return runtime.ErrGone // the machine has restarted: don't wait for the container
+		}
+	}
 	var other *runner // whose network it shares
 	if found == nil && t.Spec.NetworkOf != "" {
 		var err error
@@ -823,6 +836,7 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 	if err := r.serveDocker(ctx); err != nil {
 		return fmt.Errorf("socket of Docker's API: %w", err)
 	}
+	r.lookAtBackend(ctx)
 	fit := r.firstFitness(ctx, t, sb.Netns != "", running)
 	first := spec.EndpointStarting
 	if running {
@@ -1165,6 +1179,7 @@ func (r *runner) rewire(ctx context.Context) bool {
 		if told >= target {
 			return true
 		}
+		r.lookAtBackend(ctx)
 		// Before settled asks who has it: assign, which publishes too, may come later.
 		r.plumbing.publish()
 		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.plumbing.wired(ctx, t) })
@@ -1358,6 +1373,9 @@ func (r *runner) sees() {
 			}
 			a.Links[strings.ToLower(alias)] = target
 		}
+	}
+	if rt, ok := r.rt.(runtime.Attacher); ok && t.Spec.Owner.Kind == spec.OwnerDocker {
+		a.Beside = func() netip.AddrPort { return rt.OwnerResolver(a.Task, len(a.Networks)) }
 	}
 	r.asker.Store(a)
 }

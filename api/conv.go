@@ -58,13 +58,13 @@ func Prefixes(field string, in []string) ([]netip.Prefix, error) {
 // Network is n on the wire.
 func Network(n spec.Network) *shoalv1.Network {
 	return &shoalv1.Network{Id: n.ID, Name: n.Name, Driver: n.Driver, Labels: n.Labels, Subnets: texts(n.Subnets), Gateways: texts(n.Gateways),
-		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted}
+		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable}
 }
 
 // ToNetwork is the inverse of Network.
 func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 	out := spec.Network{ID: n.GetId(), Name: n.GetName(), Driver: n.GetDriver(), Labels: n.GetLabels(), VNI: n.GetVni(), MTU: int(n.GetMtu()),
-		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted()}
+		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted(), Unattachable: n.GetUnattachable()}
 	var err error
 	if out.Subnets, err = Prefixes("subnet", n.GetSubnets()); err != nil {
 		return out, err
@@ -241,7 +241,7 @@ func ServiceSpec(s spec.ServiceSpec) *shoalv1.ServiceSpec {
 		RestartDelayMs: s.RestartDelay.Milliseconds(), RestartMax: int32(s.RestartMax), Ports: Ports(s.Ports), ListenTimeoutMs: s.ListenTimeout.Milliseconds(),
 		Update: UpdateConfig(s.Update), Rollback: UpdateConfig(s.Rollback), ForceUpdate: s.ForceUpdate,
 		Mode: s.Mode, Spread: s.Spread, MaxPerNode: int32(s.MaxPerNode), RestartCondition: s.RestartCondition, RestartWindowMs: s.RestartWindow.Milliseconds(), MaxConcurrent: int32(s.MaxConcurrent), Docker: s.Docker, Platforms: s.Platforms,
-		AllowFrom: s.AllowFrom, AllowTo: s.AllowTo,
+		AllowFrom: s.AllowFrom, AllowTo: s.AllowTo, Attach: s.Attach,
 		Balance: Balance(s.Balance)}
 }
 
@@ -261,7 +261,7 @@ func ToServiceSpec(s *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
 		RestartDelay: time.Duration(s.GetRestartDelayMs()) * time.Millisecond, RestartMax: int(s.GetRestartMax()), ListenTimeout: time.Duration(s.GetListenTimeoutMs()) * time.Millisecond,
 		Update: ToUpdateConfig(s.GetUpdate()), Rollback: ToUpdateConfig(s.GetRollback()), ForceUpdate: s.GetForceUpdate(),
 		Mode: s.GetMode(), Spread: s.GetSpread(), MaxPerNode: int(s.GetMaxPerNode()), RestartCondition: s.GetRestartCondition(), RestartWindow: time.Duration(s.GetRestartWindowMs()) * time.Millisecond, MaxConcurrent: int(s.GetMaxConcurrent()), Docker: s.GetDocker(), Platforms: s.GetPlatforms(),
-		AllowFrom: s.GetAllowFrom(), AllowTo: s.GetAllowTo(),
+		AllowFrom: s.GetAllowFrom(), AllowTo: s.GetAllowTo(), Attach: s.GetAttach(),
 		Balance: ToBalance(s.GetBalance())}, err
 }
 
@@ -391,9 +391,9 @@ func ToStopping(s *shoalv1.Stopping) *spec.Stopping {
 // Task is t on the wire.
 func Task(t spec.Task) *shoalv1.Task {
 	out := &shoalv1.Task{Id: t.ID, Name: t.Name, Service: t.Service, Slot: int32(t.Slot), Node: t.Node, Spec: TaskSpec(t.Spec), Desired: t.Desired,
-		Status: TaskStatus(t.Status), Version: t.Version, CreatedMs: t.Created, NotBeforeMs: t.NotBefore, Attempt: int32(t.Attempt), Ports: Ports(t.Ports), ListenWithinMs: t.ListenWithin.Milliseconds(), Run: int32(t.Run), Stopping: Stopping(t.Stopping)}
+		Status: TaskStatus(t.Status), Version: t.Version, CreatedMs: t.Created, NotBeforeMs: t.NotBefore, Attempt: int32(t.Attempt), Ports: Ports(t.Ports), ListenWithinMs: t.ListenWithin.Milliseconds(), Run: int32(t.Run), Stopping: Stopping(t.Stopping), Unready: t.Unready}
 	for _, a := range t.Attachments {
-		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC})
+		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC, Service: a.Service})
 	}
 	return out
 }
@@ -402,7 +402,7 @@ func Task(t spec.Task) *shoalv1.Task {
 func ToTask(t *shoalv1.Task) (spec.Task, error) {
 	out := spec.Task{ID: t.GetId(), Name: t.GetName(), Service: t.GetService(), Slot: int(t.GetSlot()), Node: t.GetNode(),
 		Desired: t.GetDesired(), Version: t.GetVersion(), Created: t.GetCreatedMs(), NotBefore: t.GetNotBeforeMs(), Attempt: int(t.GetAttempt()), ListenWithin: time.Duration(t.GetListenWithinMs()) * time.Millisecond,
-		Run: int(t.GetRun()), Stopping: ToStopping(t.GetStopping())}
+		Run: int(t.GetRun()), Stopping: ToStopping(t.GetStopping()), Unready: t.GetUnready()}
 	var err error
 	if out.Spec, err = ToTaskSpec(t.GetSpec()); err != nil {
 		return out, fmt.Errorf("task %s: %w", out.Name, err)
@@ -418,7 +418,7 @@ func ToTask(t *shoalv1.Task) (spec.Task, error) {
 		if err != nil {
 			return out, err
 		}
-		out.Attachments = append(out.Attachments, spec.Attachment{Network: a.GetNetwork(), Addrs: addrs, Aliases: a.GetAliases(), Iface: a.GetIface(), Leaving: a.GetLeaving(), Joined: a.GetJoined(), Fixed: a.GetFixed(), MAC: a.GetMac()})
+		out.Attachments = append(out.Attachments, spec.Attachment{Network: a.GetNetwork(), Addrs: addrs, Aliases: a.GetAliases(), Iface: a.GetIface(), Leaving: a.GetLeaving(), Joined: a.GetJoined(), Fixed: a.GetFixed(), MAC: a.GetMac(), Service: a.GetService()})
 	}
 	return out, nil
 }

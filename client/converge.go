@@ -61,13 +61,13 @@ func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Con
 		}
 		running, extra, rewiring, reason := progress(tasks)
 		why = cmp.Or(reason, why)
-		stale, done, todo := 0, 0, 0
+		stale, done, todo, serving := 0, 0, 0, 0
 		var behind []string
 		var faults []*shoalv1.NodeFault
 		if svcs := now.GetServices(); len(svcs) > 0 {
 			stale, behind, faults = int(svcs[0].Stale), svcs[0].Behind, svcs[0].Faults
 			update, want = svcs[0].UpdateStatus, Desired(svcs[0])
-			done, todo = int(svcs[0].Completed), int(svcs[0].ToComplete)
+			done, todo, serving = int(svcs[0].Completed), int(svcs[0].ToComplete), int(svcs[0].Running)
 		} else if err == nil {
 			return fmt.Errorf("service %s was removed in the meantime", name)
 		}
@@ -99,6 +99,9 @@ func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Con
 			}
 			there, want = done == todo, todo
 			line = fmt.Sprintf("%s: %d/%d complete, %d running", name, done, todo, running)
+		} else if len(s.GetSpec().GetAttach()) > 0 {
+			there = true // whether containers run is up to their owners
+			line = fmt.Sprintf("%s: %d/%d attached containers take connections", name, serving, want)
 		} else if complete > 0 {
 			line += fmt.Sprintf(", %d complete", complete)
 		}
@@ -169,7 +172,8 @@ func progress(tasks []*shoalv1.Task) (running, extra, rewiring int, why string) 
 		switch {
 		case t.Desired == spec.DesiredRunning && st.GetState() == spec.TaskRunning.String():
 			running++
-			if !wired(t) {
+			// An attached container either listens or says that it doesn't.
+			if !wired(t) || t.GetSpec().GetOwner() != nil && !st.GetListened() && st.GetMessage() == "" {
 				rewiring++
 			}
 		case t.Desired != spec.DesiredRunning && !Ended(t):
@@ -267,7 +271,7 @@ func wired(t *shoalv1.Task) bool {
 // Desired is how many tasks a service should have now. Leaders of before there were
 // modes do not say.
 func Desired(s *shoalv1.Service) int {
-	if cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated) == spec.ModeReplicated {
+	if cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated) == spec.ModeReplicated && len(s.GetSpec().GetAttach()) == 0 {
 		return int(s.GetSpec().GetReplicas())
 	}
 	return int(s.GetDesired())

@@ -23,7 +23,9 @@ type ServiceProblem struct {
 func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []ServiceProblem {
 	of := map[string][]*shoalv1.Task{}
 	for _, t := range tasks {
-		of[t.Service] = append(of[t.Service], t)
+		for _, id := range ServicesOf(t) {
+			of[id] = append(of[id], t)
+		}
 	}
 	var out []ServiceProblem
 	for _, s := range services {
@@ -37,6 +39,21 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 	slices.SortFunc(out, func(a, b ServiceProblem) int {
 		return cmp.Compare(a.Service.GetSpec().GetName(), b.Service.GetSpec().GetName())
 	})
+	return out
+}
+
+// ServicesOf returns the ID of a replica's service, or the IDs of the services of which an
+// attached container is a backend.
+func ServicesOf(t *shoalv1.Task) []string {
+	if t.GetService() != "" {
+		return []string{t.GetService()}
+	}
+	var out []string
+	for _, a := range t.GetAttachments() {
+		if id := a.GetService(); id != "" && !slices.Contains(out, id) {
+			out = append(out, id)
+		}
+	}
 	return out
 }
 
@@ -59,7 +76,7 @@ func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 			if failed == nil || t.CreatedMs > failed.CreatedMs {
 				failed = t
 			}
-		case st.GetState() != spec.TaskRunning.String():
+		case st.GetState() != spec.TaskRunning.String() || t.GetSpec().GetOwner() != nil:
 			if waits == nil || t.CreatedMs > waits.CreatedMs {
 				waits = t
 			}
@@ -74,6 +91,8 @@ func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 // serviceHint returns what to do about a replica that is missing because of t.
 func serviceHint(service string, t *shoalv1.Task) string {
 	switch {
+	case t.GetSpec().GetOwner() != nil:
+		return fmt.Sprintf("check container %s with the program that runs it; 'shoal svc ps %s' shows its node", t.Name, service)
 	case t.NotBeforeMs > t.GetStatus().GetAtMs(): // it failed, and is restarted after a pause
 	case t.GetStatus().GetState() == spec.TaskPending.String():
 		return fmt.Sprintf("add a node that fits, or change the service with 'shoal svc update'; 'shoal svc ps %s' has the details", service)

@@ -16,6 +16,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -28,7 +30,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -71,7 +72,7 @@ type plugin struct{ socket string }
 type call struct {
 	request
 	api  *client.Client
-	node string // this one's ID
+	node *client.Attacher // set by dial
 }
 
 // with makes a command of fn: it decodes what the runtime gives, finds the agent, and bounds it all.
@@ -87,11 +88,16 @@ func (p plugin) with(timeout time.Duration, fn func(context.Context, *call) erro
 		if err = fn(ctx, c); err == nil {
 			return nil
 		}
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return types.NewError(types.ErrTryAgainLater, fmt.Sprintf("Shoal's agent or managers didn't finish within %s: check with 'shoal doctor' and 'shoal node ls'", timeout), client.Message(err))
-		}
 		var told *types.Error
-		if errors.As(err, &told) {
+		coded := errors.As(err, &told)
+		if end, _ := ctx.Deadline(); time.Until(end) < timeout/100 { // the agent may notice first
+			late := types.NewError(types.ErrTryAgainLater, fmt.Sprintf("Shoal's agent or managers didn't finish within %s: check with 'shoal doctor' and 'shoal node ls'", timeout), client.Message(err))
+			if coded {
+				late.Code = told.Code
+			}
+			return late
+		}
+		if coded {
 			return told
 		}
 		code := types.ErrInternal
@@ -102,229 +108,173 @@ func (p plugin) with(timeout time.Duration, fn func(context.Context, *call) erro
 	}
 }
 
-// find returns the container's task, or nil. It sets c.node.
+// dial sets c.node.
+func (c *call) dial(ctx context.Context) (err error) {
+	if c.node == nil {
+		c.node, err = c.api.Attacher(ctx)
+	}
+	return err
+}
+
+// network returns the network of the configuration.
+func (c *call) network(ctx context.Context) (spec.Network, error) {
+	if err := c.dial(ctx); err != nil {
+		return spec.Network{}, err
+	}
+	n, err := c.node.Network(ctx, c.Network)
+	if err != nil {
+		return spec.Network{}, err
+	}
+	return api.ToNetwork(n)
+}
+
+// find returns the container's task, or nil.
 func (c *call) find(ctx context.Context) (*shoalv1.Task, error) {
-	all, err := c.all(ctx)
-	if err != nil {
+	if err := c.dial(ctx); err != nil {
 		return nil, err
 	}
-	for _, t := range all {
-		if t.GetSpec().GetOwner().GetId() == c.owner.ID {
-			return t, nil
-		}
-	}
-	return nil, nil
-}
-
-// all returns the tasks of this node that belong to CNI's containers.
-func (c *call) all(ctx context.Context) ([]*shoalv1.Task, error) {
-	info, err := c.api.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
-	if err != nil {
+	all, err := c.node.Tasks(ctx, spec.Owner{Kind: spec.OwnerCNI, ID: c.owner.ID})
+	if len(all) == 0 {
 		return nil, err
 	}
-	if c.node = info.Msg.GetNode().GetId(); info.Msg.Cluster == "" || c.node == "" {
-		return nil, errNoCluster
-	}
-	all, err := c.api.Tasks(ctx, &shoalv1.ListTasksRequest{Node: c.node, All: true})
-	return slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return t.GetSpec().GetOwner().GetKind() != spec.OwnerCNI }), err
+	return all[0], nil
 }
-
-var errNoCluster = errors.New("this node is in no cluster: create one with 'shoal init', or join one with 'shoal join'")
 
 // add attaches the container.
 func (p plugin) add(ctx context.Context, c *call) error {
-	nets, _, err := c.api.Networks(ctx, c.Network)
+	prev, err := c.previous()
 	if err != nil {
 		return err
 	}
-	network, err := api.ToNetwork(nets[0])
+	network, err := c.network(ctx)
 	if err != nil {
 		return err
 	}
-	t, undo, err := c.attach(ctx, network)
+	t, err := c.attach(ctx, network)
+	if err != nil {
+		return err
+	}
+	wired, err := c.node.AwaitWired(ctx, t.GetId(), network.ID)
+	var res *types100.Result
 	if err == nil {
-		t, err = c.await(ctx, t.Id, func(t *shoalv1.Task) bool {
-			a := c.attachment(t, network.ID)
-			return a != nil && t.GetStatus().GetState() == spec.TaskRunning.String() && a.Joined <= t.GetStatus().GetWired()
-		})
-	}
-	if err == nil && t == nil {
-		err = errors.New("the container was taken off the network while it was attached")
+		res, err = c.result(wired, network, prev)
 	}
 	if err != nil {
-		if undo != nil {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-			defer cancel()
-			_ = undo(ctx) // what stays ends with the container's namespace
-		}
-		return err
-	}
-	res, err := c.result(t, network)
-	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		_ = c.node.Detach(ctx, t, network.ID) // what stays ends with the container's namespace
 		return err
 	}
 	return types.PrintResult(res, c.CNIVersion)
 }
 
-// attach makes the container's task, or connects it to a further network. undo takes that back.
-func (c *call) attach(ctx context.Context, network spec.Network) (t *shoalv1.Task, undo func(context.Context) error, err error) {
-	wanted := c.name
+// previous returns the result that the runtime has passed on, which may be empty.
+func (c *call) previous() (*types100.Result, error) {
+	res := &types100.Result{CNIVersion: types100.ImplementedSpecVersion}
+	err := version.ParsePrevResult(&c.PluginConf)
+	if err == nil && c.PrevResult != nil {
+		res, err = types100.NewResultFromResult(c.PrevResult)
+	}
+	if err == nil && (slices.Contains(res.IPs, nil) || slices.Contains(res.Interfaces, nil)) {
+		err = errors.New("an address or an interface is null")
+	}
+	if err != nil {
+		return nil, types.NewError(types.ErrDecodingFailure, "can't decode prevResult", err.Error())
+	}
+	return res, nil
+}
+
+// attach makes the container's task, or connects it to a further network.
+func (c *call) attach(ctx context.Context, network spec.Network) (*shoalv1.Task, error) {
+	wanted, labels := c.name, c.labels(ctx)
 	for try := 0; ; try++ {
-		t, err = c.find(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		if t != nil && (client.Ended(t) || t.Desired != spec.DesiredRunning || t.GetSpec().GetOwner().GetNetns() != c.owner.Netns) {
+		t, err := c.find(ctx)
+		if t != nil && (client.Over(t) || t.GetSpec().GetOwner().GetNetns() != c.owner.Netns) {
 			// Of an earlier run of the container, whose end nobody has told.
-			if err := c.remove(ctx, t.Id); err != nil {
-				return nil, nil, err
-			}
-			t = nil
-		}
-		if t != nil {
-			id := t.Id
-			if a := c.attachment(t, network.ID); a != nil {
-				return nil, nil, fmt.Errorf("container %s is on the network already, with interface %s", short(c.owner.ID), a.Iface)
-			}
-			_, err = c.api.Control.ConnectNetwork(ctx, connect.NewRequest(&shoalv1.ConnectNetworkRequest{Network: network.ID, Target: id,
-				Aliases: c.at.Aliases, Addrs: texts(c.at.Addrs), Iface: c.at.Iface, Mac: c.at.MAC}))
-			return t, func(ctx context.Context) error { return c.leave(ctx, id, network.ID) }, err
-		}
-		made, err := c.api.CreateTask(ctx, &shoalv1.CreateTaskRequest{Name: c.name, Node: c.node, Ports: api.Ports(c.ports),
-			Spec: api.TaskSpec(spec.TaskSpec{Owner: c.owner, AutoRemove: true}), Networks: api.NetworkAttachments([]spec.NetworkAttachment{c.at})})
-		if err == nil {
-			return made, func(ctx context.Context) error { return c.remove(ctx, made.Id) }, nil
-		}
-		if connect.CodeOf(err) != connect.CodeAlreadyExists || try == 3 {
-			return nil, nil, err
-		}
-		// Runtimes may attach one container to two networks at once. Then find has it now.
-		// Else its name is taken, by a container of another node for instance: they share it.
-		if other, ferr := c.find(ctx); ferr == nil && other == nil && c.name == wanted {
-			c.name = wanted + "-" + short(c.owner.ID)
-			c.at.Aliases = append(c.at.Aliases, wanted)
-		}
-	}
-}
-
-// attachment is a task's on a network, or nil.
-func (c *call) attachment(t *shoalv1.Task, network string) *shoalv1.Attachment {
-	for _, a := range t.GetAttachments() {
-		if a.Network == network && a.Leaving == 0 {
-			return a
-		}
-	}
-	return nil
-}
-
-// await waits until done is true of a task, and returns it; nil if the task is gone.
-func (c *call) await(ctx context.Context, id string, done func(*shoalv1.Task) bool) (*shoalv1.Task, error) {
-	watch := c.api.Watch(&shoalv1.WatchRequest{Tasks: []string{id}})
-	defer watch.Close()
-	for {
-		now, err := watch.Next(ctx)
-		if client.IsRetryable(err) && sleep.For(ctx, 100*time.Millisecond) {
-			continue
+			t, err = nil, c.node.Remove(ctx, t.GetId())
 		}
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(now.GetTasks(), func(t *shoalv1.Task) bool { return t.Id == id })
-		if i < 0 {
-			return nil, nil
+		if t != nil {
+			return t, c.connect(ctx, t, network.ID, wanted)
 		}
-		t := now.Tasks[i]
-		if done(t) {
-			return t, nil
+		if try > 0 { // its name is taken, by a container of another node for instance
+			c.name = spec.SpareName(wanted, []string{c.owner.ID, spec.NewID()}[try-1]) // IDs may begin alike
 		}
-		if client.Ended(t) && t.Desired == spec.DesiredRunning {
-			return nil, errors.New(cmp.Or(t.GetStatus().GetMessage(), "the container's network namespace is gone"))
+		at := c.at
+		at.Aliases = c.aliases(c.name, wanted)
+		t, err = c.node.Create(ctx, &shoalv1.CreateTaskRequest{Name: c.name, Ports: api.Ports(c.ports),
+			Spec: api.TaskSpec(spec.TaskSpec{Owner: c.owner, Labels: labels, AutoRemove: true}), Networks: api.NetworkAttachments([]spec.NetworkAttachment{at})})
+		// Runtimes may attach one container to two networks at once. Then find has it next time.
+		if connect.CodeOf(err) != connect.CodeAlreadyExists || try == 2 {
+			return t, err
 		}
 	}
 }
 
-// remove takes the container off all networks, and waits until its addresses are free.
-func (c *call) remove(ctx context.Context, id string) error {
-	err := c.api.StopTask(ctx, &shoalv1.StopTaskRequest{Ref: id, Remove: true})
-	if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-		return err
+// connect attaches a container that wants a name to a further network.
+func (c *call) connect(ctx context.Context, t *shoalv1.Task, network, wanted string) error {
+	if a := client.AttachmentOn(t, network); a != nil {
+		return fmt.Errorf("container %s is on the network already, with interface %s", short(c.owner.ID), a.GetIface())
 	}
-	_, err = c.await(ctx, id, func(*shoalv1.Task) bool { return false })
-	return err
+	return c.node.Connect(ctx, &shoalv1.ConnectNetworkRequest{Network: network, Target: t.GetId(),
+		Aliases: c.aliases(t.GetName(), wanted), Addrs: texts(c.at.Addrs), Iface: c.at.Iface, Mac: c.at.MAC})
 }
 
-// leave takes the container off one network.
-func (c *call) leave(ctx context.Context, id, network string) error {
-	_, err := c.api.Control.DisconnectNetwork(ctx, connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: network, Target: id}))
-	if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-		return err
+// aliases are those of a container whose task has a name. If that isn't the wanted one, the
+// container shares the wanted name with others. Workers can't have names with dots at all.
+func (c *call) aliases(name, wanted string) []string {
+	if name == wanted || strings.Contains(wanted, ".") {
+		return c.at.Aliases
 	}
-	_, err = c.await(ctx, id, func(t *shoalv1.Task) bool {
-		return !slices.ContainsFunc(t.Attachments, func(a *shoalv1.Attachment) bool { return a.Network == network })
-	})
-	return err
+	return append(slices.Clone(c.at.Aliases), wanted)
 }
 
 // del takes the container off the network. One that isn't there is no error.
 func (p plugin) del(ctx context.Context, c *call) error {
 	t, err := c.find(ctx)
-	if errors.Is(err, errNoCluster) || err == nil && t == nil {
-		return nil
-	}
 	if err != nil {
-		if _, gone := os.Stat(c.owner.Netns); c.owner.Netns == "" || gone != nil {
+		if errors.Is(err, client.ErrNoCluster) || !exists(c.owner.Netns) {
 			return nil // the agent frees the addresses when it is back
 		}
 		return err
 	}
-	return c.detach(ctx, t, c.at.Iface)
-}
-
-// detach takes one interface of a task away, and the task with the last.
-func (c *call) detach(ctx context.Context, t *shoalv1.Task, iface string) error {
-	network, others := "", 0
-	for _, a := range t.Attachments {
-		switch {
-		case a.Iface == iface:
-			network = a.Network
-		case a.Leaving == 0:
-			others++
+	for _, a := range t.GetAttachments() {
+		if a.GetIface() == c.at.Iface {
+			return c.node.Detach(ctx, t, a.GetNetwork())
 		}
 	}
-	switch {
-	case network == "":
-		return nil
-	case others == 0:
-		return c.remove(ctx, t.Id)
-	}
-	return c.leave(ctx, t.Id, network)
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 // gc takes the containers off the network that the runtime doesn't know any more.
 func (p plugin) gc(ctx context.Context, c *call) error {
-	nets, _, err := c.api.Networks(ctx, c.Network)
+	network, err := c.network(ctx)
 	if err != nil {
 		return err
 	}
-	all, err := c.all(ctx)
-	errs := []error{err}
-	for _, t := range all {
-		a := c.attachment(t, nets[0].Id)
-		if a == nil || slices.Contains(c.ValidAttachments, types.GCAttachment{ContainerID: t.Spec.Owner.Id, IfName: a.Iface}) {
-			continue
+	all, err := c.node.Tasks(ctx, spec.Owner{Kind: spec.OwnerCNI})
+	errs := make([]error, len(all))
+	var wg sync.WaitGroup // the agent limits how many calls are in progress
+	for i, t := range all {
+		a := client.AttachmentOn(t, network.ID)
+		if a != nil && !slices.Contains(c.ValidAttachments, types.GCAttachment{ContainerID: t.GetSpec().GetOwner().GetId(), IfName: a.GetIface()}) {
+			wg.Go(func() { errs[i] = c.node.Detach(ctx, t, network.ID) })
 		}
-		errs = append(errs, c.detach(ctx, t, a.Iface))
 	}
-	return errors.Join(errs...)
+	wg.Wait()
+	return cmp.Or(err, cmp.Or(errs...))
 }
 
 // status tells whether containers can be attached now.
 func (p plugin) status(ctx context.Context, c *call) error {
-	_, err := c.all(ctx)
-	if err == nil {
-		_, _, err = c.api.Networks(ctx, c.Network)
-	}
-	if err != nil {
+	if _, err := c.network(ctx); err != nil {
 		return types.NewError(errNotAvailable, "network "+c.Network+" is not available: "+client.Message(err), "")
 	}
 	return nil
@@ -332,12 +282,12 @@ func (p plugin) status(ctx context.Context, c *call) error {
 
 // check compares the container with what ADD has said.
 func (p plugin) check(ctx context.Context, c *call) error {
-	if err := version.ParsePrevResult(&c.PluginConf); err != nil {
-		return err
+	if c.RawPrevResult == nil {
+		return types.NewError(types.ErrInvalidNetworkConfig, "CHECK needs the result of ADD as prevResult", "")
 	}
-	prev, err := types100.GetResult(c.PrevResult)
+	prev, err := c.previous()
 	if err != nil {
-		return fmt.Errorf("prevResult: %w", err)
+		return err
 	}
 	t, err := c.find(ctx)
 	if err != nil {
@@ -347,14 +297,19 @@ func (p plugin) check(ctx context.Context, c *call) error {
 	if i < 0 || t.GetStatus().GetState() != spec.TaskRunning.String() {
 		return fmt.Errorf("container %s has no interface %s", short(c.owner.ID), c.at.Iface)
 	}
-	_, have, err := nl.DeviceAt(c.owner.Netns, c.at.Iface)
+	mac, have, err := nl.DeviceAt(c.owner.Netns, c.at.Iface)
 	if err != nil {
 		return err
+	}
+	for _, was := range prev.Interfaces {
+		if was.Name == c.at.Iface && was.Sandbox != "" && was.Mac != "" && !strings.EqualFold(was.Mac, mac) {
+			return fmt.Errorf("interface %s of container %s has the MAC address %s instead of %s", was.Name, short(c.owner.ID), mac, was.Mac)
+		}
 	}
 	for _, ip := range prev.IPs {
 		a, _ := netip.AddrFromSlice(ip.Address.IP)
 		a = a.Unmap()
-		if ip.Interface != nil && *ip.Interface < len(prev.Interfaces) && prev.Interfaces[*ip.Interface].Name != c.at.Iface {
+		if ip.Interface != nil && *ip.Interface >= 0 && *ip.Interface < len(prev.Interfaces) && prev.Interfaces[*ip.Interface].Name != c.at.Iface {
 			continue // of another plugin
 		}
 		if !slices.Contains(t.Attachments[i].Addrs, a.String()) || !slices.Contains(have, a) {
@@ -364,21 +319,21 @@ func (p plugin) check(ctx context.Context, c *call) error {
 	return nil
 }
 
-// result is what ADD tells the runtime.
-func (c *call) result(t *shoalv1.Task, network spec.Network) (*types100.Result, error) {
-	a := c.attachment(t, network.ID)
+// result is what ADD tells the runtime. It extends res, the result of the plugins before.
+func (c *call) result(t *shoalv1.Task, network spec.Network, res *types100.Result) (*types100.Result, error) {
+	a := client.AttachmentOn(t, network.ID)
 	mac, _, err := nl.DeviceAt(c.owner.Netns, a.Iface)
 	if err != nil {
 		return nil, err
 	}
-	res := &types100.Result{CNIVersion: types100.ImplementedSpecVersion, DNS: types.DNS{Nameservers: []string{"127.0.0.11"}},
-		Interfaces: []*types100.Interface{{Name: a.Iface, Mac: mac, Sandbox: c.owner.Netns}}}
+	res.DNS.Nameservers = slices.Insert(res.DNS.Nameservers, 0, "127.0.0.11")
+	res.Interfaces = append(res.Interfaces, &types100.Interface{Name: a.GetIface(), Mac: mac, Sandbox: c.owner.Netns})
 	for _, s := range a.Addrs {
 		addr, err := netip.ParseAddr(s)
 		if err != nil {
 			return nil, err
 		}
-		ip := &types100.IPConfig{Interface: types100.Int(0), Address: net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}}
+		ip := &types100.IPConfig{Interface: types100.Int(len(res.Interfaces) - 1), Address: net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}}
 		for _, p := range network.Subnets {
 			if p.Contains(addr) {
 				ip.Address.Mask = net.CIDRMask(p.Bits(), addr.BitLen())
@@ -387,7 +342,7 @@ func (c *call) result(t *shoalv1.Task, network spec.Network) (*types100.Result, 
 		if addr.Is4() {
 			ip.Gateway = spec.LinkGateway.AsSlice()
 			if !network.Internal {
-				res.Routes = []*types.Route{{Dst: net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}, GW: ip.Gateway}}
+				res.Routes = append(res.Routes, &types.Route{Dst: net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}, GW: ip.Gateway})
 			}
 		}
 		res.IPs = append(res.IPs, ip)

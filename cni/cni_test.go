@@ -133,3 +133,29 @@ func TestNoAnswer(t *testing.T) {
 		}
 	}
 }
+
+// TestLabels: labels come from the configuration, and from podman's database unless it is damaged.
+func TestLabels(t *testing.T) {
+	r, err := parse(args(`{"name": "app", "labels": {"a": "1", "b": "1", "long": "`+strings.Repeat("x", 600)+`"}, "args": {"cni": {"labels": [{"key": "b", "value": "2"}]}}}`, ""))
+	if got := fmt.Sprint(r.labels(t.Context())); err != nil || got != "map[a:1 b:2]" {
+		t.Errorf("labels %s, %v", got, err)
+	}
+	root := t.TempDir()
+	if err := errors.Join(os.Mkdir(root+"/libpod", 0o700), os.WriteFile(root+"/libpod/bolt_state.db", make([]byte, 1<<15), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if labels, err := podmanLabels(root, "x"); err == nil {
+		t.Errorf("a damaged database has labels %v", labels)
+	}
+}
+
+// TestBadPrevResult: CHECK rejects what is no result.
+func TestBadPrevResult(t *testing.T) {
+	p := plugin{filepath.Join(t.TempDir(), "none.sock")}
+	for _, prev := range []string{`null`, `{"ips": [null]}`, `{"interfaces": [null]}`, `{"ips": 1}`} {
+		err := p.with(time.Minute, p.check)(args(`{"cniVersion": "1.1.0", "name": "app", "prevResult": `+prev+`}`, ""))
+		if err == nil || !strings.Contains(err.Error(), "prevResult") {
+			t.Errorf("%s: %v", prev, err)
+		}
+	}
+}

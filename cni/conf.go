@@ -24,6 +24,10 @@ type conf struct {
 	types.PluginConf
 	Network string `json:"network,omitempty"` // Shoal's; empty: Name
 	Socket  string `json:"socket,omitempty"`  // of the agent; empty: the default
+	// Labels are given to every container that uses the configuration.
+	Labels map[string]string `json:"labels,omitempty"`
+	// PodmanRoot is the graphroot of podman's storage.conf, if that isn't the default.
+	PodmanRoot string `json:"podmanRoot,omitempty"`
 
 	// RuntimeConfig is what the runtime fills in for each container, by capability.
 	RuntimeConfig struct {
@@ -36,8 +40,12 @@ type conf struct {
 	// Args are those that the runtime gives the same way for all plugins.
 	Args struct {
 		CNI struct {
-			IPs []string `json:"ips"`
-			MAC string   `json:"mac"`
+			IPs    []string `json:"ips"`
+			MAC    string   `json:"mac"`
+			Labels []struct {
+				Key   string `json:"key"`
+				Value string `json:"value"`
+			} `json:"labels"`
 		} `json:"cni"`
 	} `json:"args,omitzero"`
 }
@@ -81,10 +89,11 @@ type envArgs struct {
 // request is what a runtime wants for one container.
 type request struct {
 	conf
-	owner spec.Owner
-	name  string // wanted; it may be taken
-	at    spec.NetworkAttachment
-	ports []spec.Port
+	owner  spec.Owner
+	name   string // wanted; it may be taken
+	at     spec.NetworkAttachment
+	ports  []spec.Port
+	bundle map[string]string // annotations of a container of nerdctl
 }
 
 func parse(args *skel.CmdArgs) (request, error) {
@@ -130,10 +139,11 @@ func parse(args *skel.CmdArgs) (request, error) {
 	}
 	r.name = string(env.K8S_POD_NAME)
 	if env.NERDCTL_CNI_DHCP_HOSTNAME != "" {
-		r.name = nerdctlName("config.json")
+		r.bundle = annotations("config.json")
+		r.name = r.bundle["nerdctl/name"]
 	}
 	if spec.ValidateNewName("task", r.name) != nil {
-		r.name = "cni-" + short(args.ContainerID)
+		r.name = spec.SpareName("cni", args.ContainerID)
 	}
 	for _, name := range slices.Concat(r.RuntimeConfig.Aliases[""], r.RuntimeConfig.Aliases[r.Name]) {
 		if name != r.name && !slices.Contains(r.at.Aliases, name) {
@@ -159,17 +169,17 @@ func parse(args *skel.CmdArgs) (request, error) {
 	return r, nil
 }
 
-// nerdctlName is the name that a user of nerdctl has given the container, or "". nerdctl tells plugins
-// only its hostname. But it runs them in the container's bundle, whose configuration has the name.
-func nerdctlName(config string) string {
+// annotations returns those of a bundle's configuration. nerdctl tells plugins only a container's
+// hostname. But it runs them in the container's bundle, whose annotations have the name.
+func annotations(config string) map[string]string {
 	var c struct {
 		Annotations map[string]string `json:"annotations"`
 	}
 	b, err := os.ReadFile(config)
 	if err != nil || json.Unmarshal(b, &c) != nil {
-		return ""
+		return nil
 	}
-	return c.Annotations["nerdctl/name"]
+	return c.Annotations
 }
 
 // short is the part of a container's ID that people see.

@@ -55,10 +55,11 @@ type ForwarderConfig struct {
 // What another node calls goes no further: it would be made in this node's name
 // then. Only a stranger that wants to join is passed on to the leader.
 type Forwarder struct {
-	cfg     ForwarderConfig
-	client  *http.Client
-	refusal atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
-	removed atomic.Bool            // a manager said last that this node is no longer in the cluster
+	cfg       ForwarderConfig
+	client    *http.Client
+	refusal   atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
+	removed   atomic.Bool            // a manager said last that this node is no longer in the cluster
+	attaching chan struct{}          // one element for each call about attached containers in progress
 
 	mu      sync.Mutex
 	manager *Manager
@@ -74,7 +75,7 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Forwarder{cfg: cfg, client: cfg.Peer.Managers()}
+	return &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), attaching: make(chan struct{}, maxAttachCalls)}
 }
 
 // SetManager tells that this node is a manager now, or (nil) no longer.
@@ -136,6 +137,14 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("request: %w", err)))
 		return
+	}
+	if aboutAttached(r.URL.Path) {
+		select {
+		case f.attaching <- struct{}{}:
+			defer func() { <-f.attaching }()
+		case <-r.Context().Done():
+			return
+		}
 	}
 	r.Header.Del(requestHeader)
 	if creates(r.URL.Path) {
@@ -406,7 +415,7 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 // the same again.
 func repeatable(path string) bool {
 	verb := peer.Verb(path)
-	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"FindImage", "TaskBlobs", "CheckEndpoints", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
+	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "TaskBlobs", "CheckEndpoints", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
 }
 
 // creates tells which calls make an object with an ID of its own.

@@ -109,6 +109,7 @@ type Manager struct {
 	adding     string                                    // node that is in raft's configuration, or about to be, before that is committed
 	dark       map[string][]string                       // by node: those that do not answer it over VXLAN
 	images     map[string]heldImages                     // by node; nil: this manager does not lead
+	attaching  attaching                                 // has its own lock
 	reports    map[string]*rate.Limiter                  // by node: its budget of reports; nil: it has never led
 	halting    map[string]bool                           // by node: its machine goes down
 	wakeNodes  chan struct{}                             // size 1

@@ -37,7 +37,7 @@ func (s *service) read(fn func(*state.State) error) error {
 
 func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
 	r := req.Msg
-	n := spec.Network{ID: requestID(r.Id, req.Header()), Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Created: time.Now().UnixMilli()}
+	n := spec.Network{ID: requestID(r.Id, req.Header()), Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
 	err := spec.ValidatePolicy(r.Policy)
 	if err != nil {
 		return nil, invalid(err)
@@ -257,6 +257,9 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	done, total := st.Completed(v.ID)
 	w.Completed, w.ToComplete = int32(done), int32(total)
 	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.m.behind(st, v.Version), faults[v.ID]
+	if v.Spec.Attaches() {
+		countBackends(st, w)
+	}
 	return w
 }
 
@@ -363,7 +366,7 @@ func (s *service) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.U
 		c.Resources = &set
 	}
 	if a := req.Msg.Attached; a != nil {
-		c.Attached = &state.Attached{ID: a.Id, Labels: a.Labels, Aliases: map[string][]string{}}
+		c.Attached = &state.Attached{ID: a.Id, Labels: a.Labels, Unready: clip(a.GetUnready(), maxWord), Unpublish: a.GetUnpublish(), Aliases: map[string][]string{}}
 		for _, n := range a.Networks {
 			c.Attached.Aliases[n.Network] = n.Aliases
 		}

@@ -52,9 +52,11 @@ const (
 
 // upstreams are whom to ask.
 type upstreams struct {
-	servers []netip.AddrPort
-	netns   string // namespace to ask from; "": the node's
-	who     *asking
+	servers   []netip.AddrPort
+	netns     string // namespace to ask from; "": the node's
+	who       *asking
+	beside    *Asker    // whose Beside is asked first; nil: none
+	otherwise *mdns.Msg // the answer if that fails and there are no servers
 }
 
 // key identifies them in the cache: others may know other names.

@@ -33,6 +33,9 @@ type Asker struct {
 	// instead of the node's.
 	Upstreams []netip.AddrPort
 	Netns     string
+	// Beside, if set, returns a name server in Netns that knows the task's networks of another
+	// program, or an invalid address. It is asked before any resolver.
+	Beside func() netip.AddrPort
 	// Links are names of the asker's own: alias → name.
 	Links map[string]string
 	// Host is the address of the node, for [spec.HostName].

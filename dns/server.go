@@ -489,6 +489,19 @@ func (s *Server) answer(a *Asker, req *mdns.Msg, rcode int) (*mdns.Msg, *upstrea
 			return failure(req, mdns.RcodeServerFailure), nil
 		}
 	}
+	m, up := s.resolvers(a, req, m)
+	if a.Beside == nil {
+		return m, up
+	}
+	if up == nil {
+		up = &upstreams{otherwise: m}
+	}
+	up.beside = a
+	return nil, up
+}
+
+// resolvers returns whom to ask for a name outside of the Zone, or else an answer that m begins.
+func (s *Server) resolvers(a *Asker, req, m *mdns.Msg) (*mdns.Msg, *upstreams) {
 	up := &upstreams{servers: a.Upstreams, netns: a.Netns}
 	if len(up.servers) == 0 {
 		up = &upstreams{servers: s.cfg.Upstreams()}

@@ -1,6 +1,7 @@
 package dns
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -13,6 +14,11 @@ import (
 // has no route to is left out: the task has an address and a route of its own, so its programs
 // would try that one first, and some try no other. Who validates answers gets them whole.
 func (s *Server) outside(ctx context.Context, up *upstreams, req *mdns.Msg) (*mdns.Msg, int) {
+	if up.beside != nil {
+		if m := cmp.Or(s.beside(ctx, up.beside, req), up.otherwise); m != nil {
+			return m, fromUpstream
+		}
+	}
 	m, source := s.forward.answer(ctx, up, req)
 	o := req.IsEdns0()
 	if req.Question[0].Qtype != mdns.TypeAAAA || req.CheckingDisabled || o != nil && o.Do() {

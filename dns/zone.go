@@ -234,8 +234,9 @@ func (u *unit) each(fn func(name string, c claim)) {
 	}
 	for _, e := range u.eps {
 		fn(e.name, claim{u, e, claimTask})
-		if u.key.id == e.task {
-			// Aliases of a replica are its service's, which answers for them.
+		if u.key.id == e.task || e.slot == 0 {
+			// Aliases of a replica are its service's, which answers for them. An attached
+			// container has no slot, and keeps its own.
 			for i, a := range e.aliases {
 				if a != e.name && !slices.Contains(e.aliases[:i], a) {
 					fn(a, claim{u, e, claimAlias})

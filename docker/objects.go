@@ -139,7 +139,7 @@ func Task(w *shoalv1.Task, of *shoalv1.Service, nets Networks) (swarm.Task, erro
 	for _, a := range t.Attachments {
 		n := nets[a.Network]
 		at := swarm.NetworkAttachment{Network: swarm.Network{ID: a.Network, Meta: meta(n.GetVersion(), n.GetCreatedMs(), 0), Spec: swarm.NetworkSpec{Annotations: swarm.Annotations{Name: n.GetName(), Labels: orEmpty(n.GetLabels())},
-			DriverConfiguration: &swarm.Driver{Name: n.GetDriver()}, Attachable: true, Scope: Scope(n.GetDriver())}}}
+			DriverConfiguration: &swarm.Driver{Name: n.GetDriver()}, Attachable: !n.GetUnattachable(), Scope: Scope(n.GetDriver())}}}
 		for _, ip := range a.Addrs {
 			at.Addresses = append(at.Addresses, nets.prefix(a.Network, ip))
 		}
@@ -189,7 +189,7 @@ func Network(w *shoalv1.Network) (network.Network, error) {
 	if err != nil {
 		return network.Network{}, err
 	}
-	out := network.Network{Name: n.Name, ID: n.ID, Created: instant(n.Created), Scope: Scope(n.Driver), Driver: n.Driver, EnableIPv4: true, Internal: n.Internal, Attachable: true,
+	out := network.Network{Name: n.Name, ID: n.ID, Created: instant(n.Created), Scope: Scope(n.Driver), Driver: n.Driver, EnableIPv4: true, Internal: n.Internal, Attachable: !n.Unattachable,
 		Options: networkOptions(n), Labels: orEmpty(n.Labels), IPAM: network.IPAM{Driver: "default", Config: []network.IPAMConfig{}}}
 	for i, s := range n.Subnets {
 		c := network.IPAMConfig{Subnet: s}

@@ -259,7 +259,7 @@ func NetworkView(w *shoalv1.Network, tasks []*shoalv1.Task) (Object, error) {
 		}
 	}
 	return Object{"Name": n.Name, "Id": n.ID, "Created": Time(n.Created), "Scope": Scope(n.Driver), "Driver": n.Driver, "EnableIPv4": true, "EnableIPv6": six,
-		"IPAM": Object{"Driver": "default", "Config": cfg, "Options": nil}, "Internal": n.Internal, "Attachable": true, "Ingress": false, "Containers": on,
+		"IPAM": Object{"Driver": "default", "Config": cfg, "Options": nil}, "Internal": n.Internal, "Attachable": !n.Unattachable, "Ingress": false, "Containers": on,
 		"Options": orEmpty(n.Options), "Labels": orEmpty(n.Labels)}, nil
 }
 

@@ -60,11 +60,11 @@ func Sum(c Cluster, told map[string][]*shoalv1.Flow) []Row {
 		}
 	}
 	for _, t := range c.Tasks {
-		name := services[t.Service]
-		if name == "" || c.ByTask {
-			name = strings.TrimSuffix(t.Name, "."+t.Id)
-		}
 		for _, a := range t.Attachments {
+			name := services[cmp.Or(t.GetService(), a.GetService())]
+			if name == "" || c.ByTask {
+				name = strings.TrimSuffix(t.GetName(), "."+t.GetId())
+			}
 			for _, addr := range a.Addrs {
 				p := place{a.Network, addr}
 				if _, ok := ends[p]; !ok || !client.Ended(t) { // else it is another's by now

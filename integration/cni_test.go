@@ -64,7 +64,7 @@ func (s site) nothingAttached(within time.Duration) {
 // No two of them have one address at one time, and nothing is left.
 func TestManyContainers(t *testing.T) {
 	long(t)
-	s := own(t, "cnimany", lab.Options{Nodes: 2, Managers: 2})
+	s := own(t, "cnimany", lab.Options{Nodes: 2, Managers: 1})
 	s.ok("node1", "shoal net create --subnet 10.93.0.0/20 app")
 	const all, atOnce, attached = 1000, 24, 200
 	confs := []map[string]any{s.conf("node1", "app", "{}"), s.conf("node2", "app", "{}")}

@@ -8,11 +8,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	driver "github.com/shoalnet/shoal/docker/engine"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -37,6 +40,7 @@ func (s site) dockerEngine(node, dir, dockerd string) *dockerEngine {
 			_, _ = d.run("", "sh", "-c", "docker ps -aq | xargs -r docker rm -f")
 			d.end(syscall.SIGTERM)
 		}
+		_ = os.Remove(d.pluginSocket())
 	})
 	d.start()
 	var image bytes.Buffer
@@ -70,6 +74,8 @@ func (d *dockerEngine) start() {
 		d.Fatal(err)
 	}
 	defer log.Close()
+	// Where no init collects it, the Engine's dead containerd looks alive.
+	_ = os.Remove(filepath.Join(d.dir, "exec/containerd/containerd.pid"))
 	d.cmd = exec.Command(d.dockerd, "--data-root", d.dir+"/data", "--exec-root", d.dir+"/exec", "--pidfile", d.dir+"/pid", "-H", "unix://"+d.dir+"/docker.sock", "--cgroup-parent", "/"+filepath.Base(d.dir))
 	d.cmd.Stdout, d.cmd.Stderr = log, log
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -91,7 +97,7 @@ func (d *dockerEngine) start() {
 		close(done)
 	}()
 	d.done = done
-	d.eventually(time.Minute, func() error {
+	d.eventually(5*time.Minute, func() error {
 		_, err := d.run("", "docker", "version")
 		return err
 	})
@@ -106,6 +112,44 @@ func (d *dockerEngine) end(sig syscall.Signal) {
 		d.Fatal("dockerd doesn't end")
 	}
 	d.cmd = nil
+}
+
+// powerOff ends the node with its Engine and containers, and removes what a machine has in memory.
+func (d *dockerEngine) powerOff() {
+	d.Helper()
+	pids := strings.Fields(d.must("inspect --format {{.State.Pid}} %s", strings.Join(strings.Fields(d.must("ps -q")), " ")))
+	var programs []*os.Process
+	for _, text := range pids {
+		if pid, _ := strconv.Atoi(text); pid > 0 {
+			p, _ := os.FindProcess(pid) // never fails on Linux
+			programs = append(programs, p)
+		}
+	}
+	d.end(syscall.SIGKILL)
+	if err := d.Kill(d.Context(), d.node); err != nil {
+		d.Fatal(err)
+	}
+	for _, p := range programs {
+		_ = p.Kill() // it may have ended with its node
+	}
+	unmountBelow(d.dir)
+	if err := errors.Join(os.RemoveAll(d.dir+"/exec"), os.RemoveAll(d.dir+"/pid"), os.RemoveAll(d.pluginSocket())); err != nil {
+		d.Fatal(err)
+	}
+}
+
+func (d *dockerEngine) pluginSocket() string {
+	return filepath.Join(driver.PluginDir, d.Name+"-"+d.node+".sock")
+}
+
+// unmountBelow removes the mounts that an Engine has left in a directory.
+func unmountBelow(dir string) {
+	mounts, _ := os.ReadFile("/proc/self/mounts")
+	for _, field := range slices.Backward(strings.Fields(string(mounts))) {
+		if strings.HasPrefix(field, dir+"/") {
+			_ = syscall.Unmount(field, syscall.MNT_DETACH)
+		}
+	}
 }
 
 func (d *dockerEngine) run(stdin string, args ...string) (string, error) {
@@ -132,10 +176,9 @@ func (d *dockerEngine) must(line string, args ...any) string {
 	return out
 }
 
-// TestDockerEngine: containers of an unmodified Docker Engine are on Shoal's networks, whatever is
-// started again, and in whatever order.
-func TestDockerEngine(t *testing.T) {
-	long(t)
+// withEngine starts a lab with a Docker Engine on the worker node2. SHOAL_DOCKERD names its program.
+func withEngine(t *testing.T) (site, *dockerEngine) {
+	t.Helper()
 	dockerd := os.Getenv("SHOAL_DOCKERD")
 	if dockerd == "" {
 		dockerd = "dockerd"
@@ -147,8 +190,11 @@ func TestDockerEngine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	s := own(t, "eng", lab.Options{Nodes: 3})
+	t.Cleanup(func() {
+		unmountBelow(dir)
+		_ = os.RemoveAll(dir)
+	})
+	s := own(t, "eng", lab.Options{Nodes: 2, Managers: 1})
 	s.Args = append(s.Args, "--docker-engine", "unix://"+dir+"/docker.sock")
 	s.restartAgent("node2")
 	s.ok("node1", "shoal net create --subnet 10.93.0.0/24 app")
@@ -165,9 +211,17 @@ func TestDockerEngine(t *testing.T) {
 	// Docker has the host forward nothing that it doesn't know. This is what doctor says to do.
 	s.ok("node2", "iptables -I DOCKER-USER -i sho+ -j ACCEPT")
 	s.ok("node2", "iptables -I DOCKER-USER -o sho+ -j ACCEPT")
+	return s, d
+}
+
+// TestDockerEngine: containers of an unmodified Docker Engine are on Shoal's networks, whatever is
+// started again, and in whatever order.
+func TestDockerEngine(t *testing.T) {
+	long(t)
+	s, d := withEngine(t)
 
 	// From a container that does nothing else, at once, to a service by name.
-	for range 3 {
+	for range 10 {
 		s.fair("a service's name", s.parseLoad(d.must("run --rm --network app tools /load -n 20 http://web/")), 2)
 	}
 	reach := func(what string, names ...string) {
@@ -207,18 +261,43 @@ func TestDockerEngine(t *testing.T) {
 	d.must("network disconnect other box")
 
 	// Everything is started again.
-	s.restartAgent("node2")
+	s.endAgent("node2", slow(20*time.Second))
+	asked := make(chan string, 1)
+	go func() { // a name that is asked for now waits for the next agent
+		out, err := d.run("", words("docker exec box /load -n 1 -timeout 60s http://web/")...)
+		if err != nil {
+			t.Error(err)
+		}
+		asked <- out
+	}()
+	s.eventually(20*time.Second, func() error { return contains(d.must("top box"), "/load") })
+	s.startAgent("node2")
+	s.fair("a name while the agent restarts", s.parseLoad(<-asked), 1)
 	reach("after a restart of the agent", "box", "crate")
 	d.end(syscall.SIGTERM)
 	d.start()
 	reach("after a restart of the Engine", "box", "crate")
 	d.end(syscall.SIGKILL)
-	// Where no init collects it, the Engine's dead containerd looks alive.
-	_ = os.Remove(filepath.Join(dir, "exec/containerd/containerd.pid"))
 	d.start()
 	reach("after the Engine was killed", "box", "crate")
 	d.must("restart -t 0 box")
 	reach("after a restart of the container", "box", "10.93.0.50")
+
+	// The machine loses its power, and its programs start in either order.
+	agent := func() { s.startAgent("node2") }
+	for i, order := range [][]func(){{agent, d.start}, {d.start, agent}} {
+		d.powerOff()
+		s.eventually(time.Minute, func() error {
+			return contains(s.ok("node1", "shoal ps --all --filter name=^box$ --format {{.State}}"), "lost")
+		})
+		if r := s.on("node1", "shoal", "exec", "c", "getent", "hosts", "crate"); r.code == 0 {
+			t.Errorf("a dead node's container has a name: %s", r.out)
+		}
+		for _, start := range order {
+			start()
+		}
+		reach(fmt.Sprint("after power failure ", i+1), "box", "crate", "10.93.0.50")
+	}
 
 	d.must("rm -f box")
 	s.ok("node1", "shoal rm --force apart")
@@ -235,4 +314,64 @@ func TestDockerEngine(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+const composeFile = `version: "2.4"
+services:
+  shop:
+    image: tools
+    networks: [app]
+    healthcheck: {test: [CMD, /load, -n, "1", "http://127.0.0.1/"], interval: 1s}
+  front: {image: tools, networks: [default, app], ports: ["18095:80"]}
+  cache: {image: tools}
+networks:
+  app: {external: true}
+`
+
+// TestDockerCompose: containers of Compose are a service's backends, and keep the names and ports
+// of Docker's own networks.
+func TestDockerCompose(t *testing.T) {
+	long(t)
+	if _, err := exec.LookPath("docker-compose"); err != nil {
+		t.Skip("Compose is not installed: apt-get install docker-compose")
+	}
+	s, d := withEngine(t)
+	compose := func(line string) string {
+		t.Helper()
+		out, err := d.run(composeFile, words("docker-compose -p demo -f - "+line)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	compose("up -d --scale shop=3")
+	s.ok("node1", "shoal svc create --name shop --network app --attach label=com.docker.compose.service=shop")
+	s.backends("shop", 3, 3)
+	front, shops := compose("ps -q front"), strings.Fields(compose("ps -q shop"))
+	for name, n := range map[string]int{"shop": 3, "web": 2, "cache": 1} {
+		s.fair(name, s.parseLoad(d.must("exec %s /load -n 30 http://%s/", front, name)), n)
+	}
+	s.fair("a port that Docker publishes", s.outsideLoad("-n", "5", "http://"+s.addrOf("node2")+":18095/"), 1)
+
+	d.must("pause %s", shops[0])
+	s.backends("shop", 2, 3)
+	d.must("unpause %s", shops[0])
+	d.must("kill %s", shops[1])
+	s.backends("shop", 2, 2)
+	d.must("run -d --network app -l com.docker.compose.service=shop --health-cmd /nosuch --health-interval 1s tools")
+	s.backends("shop", 2, 3)
+
+	// A service keeps its name, and the container its others.
+	d.must("run -d --name web --network app --network-alias spare --dns 10.93.0.53 tools")
+	s.eventually(20*time.Second, func() error { return contains(s.on("node2", "shoal", "doctor").out, "service web has the name web") })
+	s.fair("web", s.inTask("c", "-n 20 http://web/"), 2)
+	s.eventually(20*time.Second, func() error {
+		return contains(s.on("node1", words("shoal exec c getent hosts spare")...).out, "10.93.0.")
+	})
+	if err := contains(s.ok("node1", "shoal ps -o json --filter name=^web-"), "10.93.0.53"); err != nil {
+		t.Errorf("--dns: %v", err)
+	}
+	compose("down -t 0")
+	d.must("rm -f %s", strings.Join(strings.Fields(d.must("ps -aq")), " "))
+	s.nothingAttached(30 * time.Second)
 }

@@ -23,7 +23,7 @@ func TestNerdctl(t *testing.T) {
 		t.Skip("nerdctl takes minutes to build: run make test-clients")
 	}
 	busybox := needContainers(t)
-	s := own(t, "nerd", lab.Options{Nodes: 2, Managers: 2, Containers: true})
+	s := own(t, "nerd", lab.Options{Nodes: 2, Managers: 1, Containers: true})
 	s.ok("node1", "shoal net create --subnet 10.95.0.0/24 app")
 	s.whoami("web", 2, "--network app")
 	s.ok("node1", "shoal run -d --name c --network app -- sleep 1000")
@@ -76,10 +76,12 @@ func TestNerdctl(t *testing.T) {
 		}
 	})
 
-	must("run -d --name box --network app --ip 10.95.0.50 -p 18097:80 --dns 127.0.0.11 tools:1")
+	must("run -d --name box --label app=shop --network app --ip 10.95.0.50 -p 18097:80 --dns 127.0.0.11 tools:1")
 	if got := s.ok("node1", "shoal ps --all --filter name=^box$ --format '{{.Name}} {{.Node}} {{.Address}}'"); got != "box node2 10.95.0.50" {
 		t.Errorf("ps: %q", got)
 	}
+	s.ok("node1", "shoal svc create --name shop --network app --attach label=app=shop")
+	s.backends("shop", 1, 1)
 	for _, url := range []string{"http://box/", "http://10.95.0.50/"} {
 		if l := s.inTask("c", "-n 5 %s", url); l.Failed > 0 {
 			t.Errorf("%s: %+v", url, l)

@@ -160,6 +160,26 @@ func (s *Space) Next(holder string) (netip.Addr, error) {
 	return netip.Addr{}, &FullError{Subnet: s.subnet, Ranges: s.ranges, InUse: used}
 }
 
+// FreeBefore returns the nearest free address of the ranges below a, or else their highest free
+// one. It gives nothing out, and returns an invalid address if none is free.
+func (s *Space) FreeBefore(a netip.Addr) netip.Addr {
+	for _, w := range slices.Backward(s.windows) {
+		at := w.hi
+		if a.IsValid() && !at.Less(a) {
+			at = a.Prev()
+		}
+		for ; !at.Less(w.lo); at = at.Prev() {
+			if _, taken := s.holders[at]; !taken {
+				return at
+			}
+		}
+	}
+	if a.IsValid() {
+		return s.FreeBefore(netip.Addr{})
+	}
+	return a
+}
+
 // Take gives out the address a. It may lie outside of the ranges. It returns a
 // *[TakenError] or an *[OutsideError].
 func (s *Space) Take(a netip.Addr, holder string) error {

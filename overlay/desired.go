@@ -5,11 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -292,10 +292,11 @@ func taskAddr(netns, dev string, a netip.Addr, subnets []netip.Prefix, level int
 // iface is an attachment's device in the task, and its number, which orders the
 // task's routes by their metrics. Both stay when other networks come and go.
 func iface(a spec.Attachment, i int) (name string, number int) {
-	if digits, ok := strings.CutPrefix(a.Iface, "eth"); ok {
-		if n, err := strconv.ParseUint(digits, 10, 16); err == nil {
-			return a.Iface, int(n)
-		}
+	if n, ok := spec.IfaceNumber(a.Iface); ok {
+		return a.Iface, n
+	}
+	if a.Iface != "" { // like net1: after all numbered ones
+		return a.Iface, spec.MaxIface + 1 + int(crc32.ChecksumIEEE([]byte(a.Iface))>>8)
 	}
 	return fmt.Sprintf("eth%d", i), i
 }

@@ -71,6 +71,10 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/Report":           own(),
 	"/shoal.v1.Control/CheckEndpoints":   own(),
 	"/shoal.v1.Control/FindImage":        own(),
+	"/shoal.v1.Control/ListAttachable":   own(),
+	"/shoal.v1.Control/ListAttached":     own(),
+	"/shoal.v1.Control/ChangeAttached":   own(),
+	"/shoal.v1.Control/OfferAddress":     own(),
 	LeaderPath:                           {Who: Nodes, Body: 1},
 
 	"/shoal.v1.Node/Exec":         {Who: Users},

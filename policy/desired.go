@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -130,7 +131,7 @@ func Desired(v *spec.View) State {
 	// This node's own tasks come first: what gossip says of their addresses doesn't count.
 	for _, b := range v.Sandboxes {
 		for _, a := range b.Attachments {
-			add(a.Network, b.Service, a.Addrs)
+			add(a.Network, cmp.Or(b.Service, a.Service), a.Addrs)
 		}
 	}
 	for i := range v.Services {

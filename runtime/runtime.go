@@ -314,3 +314,10 @@ type LogLine struct {
 	// damaged, or gone.
 	Note string
 }
+
+// Attacher is a Runtime that has containers of other programs.
+type Attacher interface {
+	// OwnerResolver returns the UDP address of the owner's name server in a container's namespace.
+	// It is invalid unless the container has more interfaces than the given number of Shoal's.
+	OwnerResolver(id string, ifaces int) netip.AddrPort
+}

@@ -71,6 +71,8 @@ type Network struct {
 	Created   int64  `json:"created"` // Unix milliseconds, set by the proposer
 	// Policy is PolicyDeny if only connections that a rule allows may pass.
 	Policy string `json:"policy,omitempty" level:"6"`
+	// Unattachable is set if workers can't attach containers of other programs.
+	Unattachable bool `json:"unattachable,omitempty" level:"7"`
 }
 
 // Clone returns a deep copy.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -92,14 +94,21 @@ func (t TaskSpec) validateOwner() error {
 // MaxIface is the highest number of an interface that can be asked for.
 const MaxIface = 65535
 
+// ifaceRE allows no dots, because an interface's name is part of the names of sysctls.
+var ifaceRE = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_-]{0,14}$`)
+
+// IfaceNumber returns N of an interface ethN. Other names need feature level 7.
+func IfaceNumber(name string) (int, bool) {
+	digits, ok := strings.CutPrefix(name, "eth")
+	n, err := strconv.ParseUint(digits, 10, 16)
+	return int(n), ok && err == nil && strconv.FormatUint(n, 10) == digits
+}
+
 // ValidateLink checks what is asked for of an attachment's interface: its name in the task and
 // its MAC address. Both may be empty.
 func (a NetworkAttachment) ValidateLink() error {
-	if a.Iface != "" {
-		digits, ok := strings.CutPrefix(a.Iface, "eth")
-		if n, err := strconv.ParseUint(digits, 10, 16); !ok || err != nil || strconv.FormatUint(n, 10) != digits {
-			return fmt.Errorf("interface %q: use eth0 to eth%d", a.Iface, MaxIface)
-		}
+	if a.Iface != "" && (!ifaceRE.MatchString(a.Iface) || slices.Contains([]string{"lo", "all", "default"}, a.Iface)) {
+		return fmt.Errorf("interface %q: use a name of up to 15 letters, digits, '-' and '_', like eth0 or net1", a.Iface)
 	}
 	if a.MAC != "" {
 		m, err := net.ParseMAC(a.MAC)

@@ -222,6 +222,9 @@ type ServiceSpec struct {
 	AllowTo   []string `json:"allow_to,omitempty" level:"6"`
 	// Balance is how connections to the virtual IP are balanced.
 	Balance Balance `json:"balance,omitzero" level:"6"`
+	// Attach lists selectors, label=KEY or label=KEY=VALUE. A service with any runs no program.
+	// Its backends are the attached containers ([Owner]) on its networks that match all of them.
+	Attach []string `json:"attach,omitempty" level:"7"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].
@@ -293,7 +296,7 @@ func (s ServiceSpec) Clone() ServiceSpec {
 	s.Networks, s.Ports = cloneAttachments(s.Networks), slices.Clone(s.Ports)
 	s.Update, s.Rollback = s.Update.clone(), s.Rollback.clone()
 	s.AllowFrom, s.AllowTo = slices.Clone(s.AllowFrom), slices.Clone(s.AllowTo)
-	s.Balance.Prefer = slices.Clone(s.Balance.Prefer)
+	s.Balance.Prefer, s.Attach = slices.Clone(s.Balance.Prefer), slices.Clone(s.Attach)
 	return s
 }
 
@@ -340,7 +343,7 @@ func (s ServiceSpec) Validate() error {
 	if err := cmp.Or(validateAllows("allow-from", s.AllowFrom), validateAllows("allow-to", s.AllowTo)); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
-	if err := s.Task.Validate(); err != nil {
+	if err := s.validateProgram(); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	if s.Task.NetworkOf != "" {

@@ -145,6 +145,9 @@ type Attachment struct {
 	Fixed bool `json:"fixed,omitempty" level:"3"`
 	// MAC is the interface's address that was asked for; empty: it follows from Addrs.
 	MAC string `json:"mac,omitempty" level:"6"`
+	// Service is the ID of the service of which an attached container is a backend on this
+	// network, see [ServiceSpec.Attach]. Joined grows when it changes.
+	Service string `json:"service,omitempty" level:"7"`
 }
 
 // Task is one run of a program on one node: a replica of a service, or on its
@@ -175,6 +178,8 @@ type Task struct {
 	Run int `json:"run,omitempty" level:"3"`
 	// Stopping is of the stop that Desired, or a new Run, asks for; nil: by Spec.
 	Stopping *Stopping `json:"stopping,omitempty" level:"3"`
+	// Unready is why an attached container can't serve, according to its owner: "paused".
+	Unready string `json:"unready,omitempty" level:"7"`
 }
 
 // StopWith returns the signal and the grace period of the task's stop. A signal that is

@@ -29,6 +29,11 @@ func (c Cluster) party(addr string) party {
 	id := ""
 	if e, ok := c.find(addr); ok && e.task != nil {
 		p.label, p.outside, id = e.label, false, e.task.Service
+		for _, at := range e.task.GetAttachments() {
+			if slices.Contains(at.GetAddrs(), addr) {
+				id = cmp.Or(id, at.GetService())
+			}
+		}
 	}
 	for _, s := range c.Services {
 		if s.Id == id || slices.ContainsFunc(s.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, addr) }) {

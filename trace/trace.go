@@ -115,7 +115,7 @@ func Destination(s string) (name string, port uint16, protocol string, err error
 func (c Cluster) running(svc string) []*shoalv1.Task {
 	var out []*shoalv1.Task
 	for _, t := range c.Tasks {
-		if t.Service == svc && !client.Ended(t) {
+		if slices.Contains(client.ServicesOf(t), svc) && !client.Ended(t) {
 			out = append(out, t)
 		}
 	}

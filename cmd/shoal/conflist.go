@@ -1,10 +1,16 @@
 package main
 
 import (
+	"context"
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cni"
 )
+
+// conflistTimeout bounds the wait for a leader.
+const conflistTimeout = 15 * time.Second
 
 func (c *cli) netConflist() *cobra.Command {
 	return &cobra.Command{Use: "conflist NETWORK", Short: "Print a network's configuration for CNI", Args: exactly(1),
@@ -13,7 +19,13 @@ containers to a network by CNI. Save it in the runtime's configuration directory
 		Example:           "  shoal net conflist app > /etc/cni/net.d/app.conflist",
 		ValidArgsFunction: c.complete(c.networkNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			nets, _, err := c.networks(cmd.Context(), args[0])
+			ctx, cancel := context.WithTimeout(cmd.Context(), conflistTimeout)
+			defer cancel()
+			node, err := c.api().Attacher(ctx)
+			if err != nil {
+				return err
+			}
+			network, err := node.Network(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -21,7 +33,7 @@ containers to a network by CNI. Save it in the runtime's configuration directory
 			if socket == defaultSocket {
 				socket = ""
 			}
-			b, err := cni.List(nets[0].Name, socket)
+			b, err := cni.List(network.GetName(), socket)
 			if err != nil {
 				return err
 			}

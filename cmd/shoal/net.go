@@ -31,6 +31,7 @@ func (c *cli) netCmd() *cobra.Command {
 func (c *cli) netCreate() *cobra.Command {
 	req := &shoalv1.CreateNetworkRequest{}
 	var opts, lbls []string
+	var attachable bool
 	cmd := &cobra.Command{
 		Use: "create NETWORK", Short: "Create a network", Args: exactly(1),
 		Example: `  shoal net create app
@@ -41,7 +42,7 @@ func (c *cli) netCreate() *cobra.Command {
   shoal net create --policy deny shop
   shoal net create --driver bridge --opt mtu=1400 --opt icc=false here`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Name = args[0]
+			req.Name, req.Unattachable = args[0], !attachable
 			var err error
 			if req.Labels, err = labels(lbls); err != nil {
 				return usageError(cmd, err)
@@ -87,8 +88,7 @@ func (c *cli) netCreate() *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("policy", cobra.FixedCompletions([]string{spec.PolicyAllow, spec.PolicyDeny}, cobra.ShellCompDirectiveNoFileComp))
 	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), or icc=false (tasks can't reach each other)")
 	f.StringArrayVar(&lbls, "label", nil, "set a label, KEY=VALUE (repeatable)")
-	f.Bool("attachable", true, "accepted for compatibility with Docker; every network is attachable")
-	_ = f.MarkHidden("attachable")
+	f.BoolVar(&attachable, "attachable", true, "let workers attach containers of Docker, podman and nerdctl; with --attachable=false only managers can")
 	_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions([]string{spec.DriverOverlay, spec.DriverBridge}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("node", c.complete(c.nodeNames))
 	return cmd

@@ -62,6 +62,10 @@ func prettyService(w io.Writer, s *shoalv1.Service, nets names) error {
 	p.line(0, "Name", v.Spec.Name)
 	p.labels("Labels", v.Spec.Labels)
 	switch {
+	case v.Spec.Attaches():
+		p.line(0, "Service Mode", "Attached")
+		p.line(1, "Selectors", strings.Join(v.Spec.Attach, " "))
+		p.line(1, "Containers", fmt.Sprintf("%d (%d take connections)", s.GetDesired(), s.GetRunning()))
 	case v.Spec.Job():
 		p.line(0, "Service Mode", map[bool]string{true: "GlobalJob", false: "ReplicatedJob"}[v.Spec.Global()])
 		if v.Spec.MaxConcurrent > 0 {
@@ -98,12 +102,14 @@ func prettyService(w io.Writer, s *shoalv1.Service, nets names) error {
 			p.line(1, "Max Replicas Per Node", v.Spec.MaxPerNode)
 		}
 	}
-	p.policy("UpdateConfig", "Update order", v.Spec.UpdatePolicy())
-	p.policy("RollbackConfig", "Rollback order", v.Spec.RollbackPolicy())
+	if !v.Spec.Attaches() {
+		p.policy("UpdateConfig", "Update order", v.Spec.UpdatePolicy())
+		p.policy("RollbackConfig", "Rollback order", v.Spec.RollbackPolicy())
+	}
 	if t.Image != "" {
 		p.head("ContainerSpec")
 		p.line(1, "Image", t.Image)
-	} else {
+	} else if !v.Spec.Attaches() {
 		p.head("HostTaskSpec") // a program of the nodes' own file systems
 	}
 	p.line(1, "Command", strings.Join(spec.Raws(t.Entrypoint), " "))

@@ -197,22 +197,35 @@ func (c *cli) svcCreate() *cobra.Command {
 		Use: "create [flags] IMAGE|-- [COMMAND] [ARG...]", Short: "Create a service", Args: cobra.ArbitraryArgs,
 		Long: `Create makes a service from an image or, after --, from a program that is installed on
 the nodes. It pins the image to its current digest, so that all replicas run the same
-version, and waits until the replicas are running.`,
+version, and waits until the replicas are running.
+
+With --attach the service runs nothing. Its backends are the containers of Docker, podman
+or nerdctl on its networks that have the labels.`,
 		Example: `  shoal svc create --name web --replicas 3 --network app nginx
   shoal svc create --name web --replicas 3 --network app -- nginx -g 'daemon off;'
   shoal svc create --name db --network app --constraint node.labels.disk==ssd -- postgres -D /data
-  shoal svc create --name web --replicas 3 --network app --publish 8080:80 -- nginx -g 'daemon off;'`,
+  shoal svc create --name web --replicas 3 --network app --publish 8080:80 -- nginx -g 'daemon off;'
+  shoal svc create --name shop --network app --attach label=app=shop`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
+			if err := checkAttachFlags(cmd, req.GetAttach(), args); err != nil {
+				return usageError(cmd, err)
+			}
+			if len(args) == 0 && len(req.GetAttach()) == 0 {
 				return usageError(cmd, fmt.Errorf("no image and no command: add an image, or a program installed on the node after --, like: shoal svc create --name web -- nginx -g 'daemon off;'"))
 			}
-			image, command := imageArgs(cmd, args)
+			var image string
+			var command []string
+			if len(args) > 0 {
+				image, command = imageArgs(cmd, args)
+			}
 			var err error
 			if req.Task, err = tf.spec(command); err != nil {
 				return usageError(cmd, err)
 			}
 			tf.image.entrypointGiven = cmd.Flags().Changed("entrypoint")
-			if err := c.setContainer(req.Task, &tf.image, "svc create --name NAME", image, command, true, tf.health.none); err != nil {
+			if len(req.GetAttach()) > 0 {
+				req.Replicas, req.Task.StopGraceMs = 0, 0 // not the defaults of their flags
+			} else if err := c.setContainer(req.Task, &tf.image, "svc create --name NAME", image, command, true, tf.health.none); err != nil {
 				return usageError(cmd, err)
 			}
 			if req.Networks, err = tf.attachments(); err != nil {
@@ -284,6 +297,7 @@ version, and waits until the replicas are running.`,
 	f.StringVar(&req.Name, "name", "", "service name, which is also its DNS name")
 	f.Int32Var(&req.Replicas, "replicas", 1, "number of tasks")
 	f.StringVar(&req.EndpointMode, "endpoint-mode", spec.EndpointModeVIP, "endpoint mode: vip (one load-balanced address) or dnsrr (the replicas' addresses)")
+	f.StringArrayVar(&req.Attach, "attach", nil, "run no program, and use attached containers as backends: label=KEY or label=KEY=VALUE (repeatable; all must match)")
 	f.StringArrayVar(&req.AllowFrom, "allow-from", nil, "let only these connect to the service: SERVICE, NETWORK or CIDR[:PORT], or none (repeatable)")
 	f.StringArrayVar(&req.AllowTo, "allow-to", nil, "let the service's tasks connect only to these, as in --allow-from (repeatable)")
 	f.StringArrayVar(&req.Constraints, "constraint", nil, "placement constraint, like node.role!=manager or node.labels.disk==ssd (repeatable)")
@@ -419,6 +433,9 @@ func (c *cli) warn(faults []*shoalv1.NodeFault) {
 func desired(s *shoalv1.Service) int { return client.Desired(s) }
 
 func serviceMode(s *shoalv1.Service) string {
+	if len(s.GetSpec().GetAttach()) > 0 {
+		return modeAttached
+	}
 	return cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated)
 }
 
@@ -487,7 +504,9 @@ func (c *cli) serviceListing() *serviceListing {
 			{"PORTS", false, func(s service) string { return cmp.Or(portsText(s.Ports), "-") }},
 			{"MODE", true, serviceMode},
 			{"ENDPOINT MODE", true, func(s service) string { return s.GetSpec().GetEndpointMode() }},
-			{"KIND", true, func(s service) string { return kindText(s.GetSpec().GetTask()) }},
+			{"KIND", true, func(s service) string {
+				return cmp.Or(strings.Join(s.GetSpec().GetAttach(), ","), kindText(s.GetSpec().GetTask()))
+			}},
 			{"COMMAND", true, func(s service) string { return commandText(s.GetSpec().GetTask()) }},
 		},
 		filters: map[string]func(service, string) bool{
@@ -499,7 +518,7 @@ func (c *cli) serviceListing() *serviceListing {
 				return slices.ContainsFunc(s.GetSpec().GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return l.nets.Of(a.Network) == v || a.Network == v })
 			},
 		},
-		values: map[string][]string{"mode": append(slices.Clone(modes), spec.EndpointModeVIP, spec.EndpointModeDNSRR)},
+		values: map[string][]string{"mode": append(slices.Clone(modes), modeAttached, spec.EndpointModeVIP, spec.EndpointModeDNSRR)},
 		fields: map[string]func(service) string{
 			"Image": func(s service) string { return image(s.GetSpec().GetTask()) },
 		},
@@ -580,7 +599,7 @@ func recent(in []*shoalv1.Task) []*shoalv1.Task {
 			newest[key(t)] = t
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(in), func(t *shoalv1.Task) bool { return ended(t) && newest[key(t)] != t })
+	return slices.DeleteFunc(slices.Clone(in), func(t *shoalv1.Task) bool { return ended(t) && t.GetSpec().GetOwner() == nil && newest[key(t)] != t })
 }
 
 // exited is Docker's word for every way in which a task has ended.
@@ -643,11 +662,13 @@ func (c *cli) taskListing() *taskListing {
 			{"COMMAND", true, func(t task) string { return commandText(t.GetSpec()) }},
 		},
 		filters: map[string]func(task, string) bool{
-			"id":      func(t task, v string) bool { return strings.HasPrefix(t.Id, v) },
-			"name":    func(t task, v string) bool { return nameMatches(t.Name, v) },
-			"node":    func(t task, v string) bool { return t.Node == v || l.nodes[t.Node] == v },
-			"state":   func(t task, v string) bool { return t.GetStatus().GetState() == v },
-			"service": func(t task, v string) bool { return t.Service == v || t.Service != "" && l.svcs[t.Service] == v },
+			"id":    func(t task, v string) bool { return strings.HasPrefix(t.Id, v) },
+			"name":  func(t task, v string) bool { return nameMatches(t.Name, v) },
+			"node":  func(t task, v string) bool { return t.Node == v || l.nodes[t.Node] == v },
+			"state": func(t task, v string) bool { return t.GetStatus().GetState() == v },
+			"service": func(t task, v string) bool {
+				return t.GetService() == v || slices.ContainsFunc(client.ServicesOf(t), func(id string) bool { return id == v || l.svcs[id] == v })
+			},
 			"network": func(t task, v string) bool {
 				return slices.ContainsFunc(t.Attachments, func(a *shoalv1.Attachment) bool { return a.Network == v })
 			},

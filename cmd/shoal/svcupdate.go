@@ -20,7 +20,7 @@ import (
 func (c *cli) svcUpdate() *cobra.Command {
 	var replicas int32
 	var publishAdd, publishRm, networkAdd, networkRm, envAdd, envRm, labelAdd, labelRm, constraintAdd, constraintRm []string
-	var allowFromAdd, allowFromRm, allowToAdd, allowToRm []string
+	var allowFromAdd, allowFromRm, allowToAdd, allowToRm, attachAdd, attachRm []string
 	var dnsAdd, dnsRm, hostAdd, hostRm []string
 	var taskLabelAdd, taskLabelRm, searchAdd, searchRm, optionAdd, optionRm, exposeAdd, exposeRm, linkAdd, linkRm, aliasAdd, aliasRm, envFile, labelFile []string
 	var image, entrypoint string
@@ -76,6 +76,9 @@ remaining old replicas keep running (--update-failure-action). Another update re
 			svcs, err := c.services(ctx, args[0])
 			if err != nil {
 				return err
+			}
+			if err := checkAttachFlags(cmd, svcs[0].GetSpec().GetAttach(), args[1:]); err != nil {
+				return usageError(cmd, err)
 			}
 			edit := client.EditService(svcs[0])
 			sp := edit.Spec
@@ -287,6 +290,8 @@ remaining old replicas keep running (--update-failure-action). Another update re
 				sp.Labels = client.Merged(sp.Labels, add)
 				return err
 			})
+			set("attach-rm", func() error { sp.Attach = client.Without(sp.GetAttach(), attachRm); return nil })
+			set("attach-add", func() error { sp.Attach = client.With(sp.GetAttach(), attachAdd); return nil })
 			set("allow-from-rm", func() error { sp.AllowFrom = client.WithoutAllows(sp.AllowFrom, allowFromRm); return nil })
 			set("allow-from-add", func() error { sp.AllowFrom = client.WithAllows(sp.AllowFrom, allowFromAdd); return nil })
 			set("allow-to-rm", func() error { sp.AllowTo = client.WithoutAllows(sp.AllowTo, allowToRm); return nil })
@@ -391,6 +396,8 @@ remaining old replicas keep running (--update-failure-action). Another update re
 	policy.add(cmd, "update")
 	back.add(cmd, "rollback")
 	balance.add(cmd)
+	f.StringArrayVar(&attachAdd, "attach-add", nil, "add a selector of attached containers, label=KEY or label=KEY=VALUE (repeatable)")
+	f.StringArrayVar(&attachRm, "attach-rm", nil, "remove a selector of attached containers (repeatable)")
 	f.BoolVar(&force, "force", false, "force update even if no changes require it")
 	f.BoolVar(&rollback, "rollback", false, "rollback to the previous specification")
 	for _, l := range []struct {

@@ -200,6 +200,10 @@ type Attached struct {
 	Labels map[string]string `json:"labels,omitempty" level:"7"`
 	// Aliases are its further names, by the network's ID.
 	Aliases map[string][]string `json:"aliases,omitempty" level:"7"`
+	Unready string              `json:"unready,omitempty" level:"7"` // see spec.Task
+	// Unpublish is set if its owner publishes its ports, so that Shoal must not.
+	Unpublish bool         `json:"unpublish,omitempty" level:"7"`
+	DNS       []netip.Addr `json:"dns,omitempty" level:"7"` // see spec.TaskSpec
 }
 
 // UpsertNode makes a node known, or takes up the address, ports and data path

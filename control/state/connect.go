@@ -185,6 +185,7 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 		u.run()
 		return Result{Err: fmt.Errorf("task %s: %w", t.Name, err)}
 	}
+	s.bindTask(t)
 	s.event("network", "connect", n.ID, n.Name, "task", t.Name)
 	out := t.Task
 	return Result{Task: &out}
@@ -237,6 +238,9 @@ func (s *State) onNode(what string, n *node, nets []spec.NetworkAttachment) erro
 		w := s.networks[a.Network]
 		if w.Driver == spec.DriverBridge && w.Node != n.ID {
 			return failf(ErrInvalid, "task %s: network %s is a bridge on node %s, so it can't be used on node %s", what, w.Name, s.nodeName(w.Node), n.Name)
+		}
+		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levelAttach {
+			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levelAttach, spec.MaxIface)
 		}
 		if w.Encrypted && !n.Encrypts {
 			return failf(ErrInvalid, "task %s: network %s is encrypted, and node %s has no WireGuard%s", what, w.Name, n.Name, reason(n.EncryptsWhy))

@@ -187,7 +187,16 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 			if w := s.networks[a.Network]; !ok || !w.Wired() {
 				continue
 			}
+			if s.selects(sp, t.Node, t.Spec) {
+				continue // it gives way, see yield
+			}
 			n := clash(sp.Name, as, t.Name, a.Aliases)
+			if n == "" && s.rules >= levelAttach && t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager {
+				had, _ := aliases(old, a.Network)
+				if i := slices.IndexFunc(as, func(x string) bool { return hasName(a.Aliases, x) && !hasName(had, x) }); i >= 0 {
+					n = as[i] // a worker would get a share of the service's clients
+				}
+			}
 			if was, ok := aliases(old, a.Network); n == "" || ok && clash(old.Name, was, t.Name, a.Aliases) != "" {
 				continue
 			}

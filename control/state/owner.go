@@ -68,6 +68,11 @@ func (s *State) updateAttached(t *task, c Attached) Result {
 	}
 	t.Spec = t.Spec.Clone()
 	t.Spec.Owner.ID, t.Spec.Labels, t.Attachments = c.ID, maps.Clone(c.Labels), as
+	t.Unready, t.Spec.DNS = c.Unready, slices.Clone(c.DNS)
+	if c.Unpublish {
+		t.Ports = nil
+	}
+	s.bind(t, s.selectors())
 	s.touchTask(t)
 	s.taskEvent(t, "update")
 	out := t.Task

@@ -50,7 +50,7 @@ func TestForeignTask(t *testing.T) {
 	wantErr(t, run("other", n2.id, spec.Owner{Kind: "x", ID: "c2", Netns: "/x"}, nil).Err, ErrInvalid, "owner kind")
 	wantErr(t, run("other", n2.id, spec.Owner{Kind: spec.OwnerCNI, ID: "c2", Netns: "x/../y"}, nil).Err, ErrInvalid, "absolute path")
 	wantErr(t, run("other", n2.id, owner("c2"), func(c *CreateTask) { c.Spec.Command = []string{"x"} }).Err, ErrInvalid, "can't have a command")
-	wantErr(t, run("other", n2.id, owner("c2"), func(c *CreateTask) { c.Networks[0].Iface = "wlan0" }).Err, ErrInvalid, "eth0 to eth65535")
+	wantErr(t, run("other", n2.id, owner("c2"), func(c *CreateTask) { c.Networks[0].Iface = "eth0.7" }).Err, ErrInvalid, "like eth0 or net1")
 	wantErr(t, run("other", n2.id, owner("c2"), func(c *CreateTask) { c.Networks[0].MAC = "03:00:00:00:00:07" }).Err, ErrInvalid, "unicast")
 	wantErr(t, c.apply(Command{StartTask: &StartTask{Ref: "web", Run: 1, Restart: true, Now: c.now}}).Err, ErrInvalid, "container of another program (cni c1)")
 	wantErr(t, c.apply(Command{CreateTask: &CreateTask{ID: c.id("task"), Name: "x", Spec: spec.TaskSpec{Command: []string{"x"}, NetworkOf: "web"}}}).Err, ErrInvalid, "share the network of it there")

@@ -69,6 +69,7 @@ func (s *State) createService(c *CreateService) Result {
 	s.svcNames[sp.Name] = v.ID
 	s.setPorts(v, ports, ingress)
 	s.touch(sp.Networks)
+	s.bindService(v)
 	s.event("service", "create", v.ID, sp.Name)
 	out := v.Service
 	return Result{Service: &out}
@@ -98,6 +99,9 @@ func (s *State) serviceSpec(in spec.ServiceSpec) (spec.ServiceSpec, error) {
 		return sp, failf(ErrInvalid, "service %s: networks %s and %s are bridges on different nodes", sp.Name, pins[0].Name, pins[1].Name)
 	}
 	for _, a := range sp.Networks {
+		if w := s.networks[a.Network]; sp.Attaches() && !w.Wired() {
+			return sp, failf(ErrInvalid, "service %s: no containers are attached to network %s: use an overlay network", sp.Name, w.Name)
+		}
 		if len(a.Addrs) > 0 && sp.EndpointMode == spec.EndpointModeDNSRR {
 			return sp, failf(ErrInvalid, "service %s: endpoint mode %s has no virtual addresses, but %s is asked for", sp.Name, spec.EndpointModeDNSRR, a.Addrs[0])
 		}
@@ -203,6 +207,9 @@ func (s *State) updateService(c *UpdateService) Result {
 		}
 		next = v.Previous.Clone()
 	}
+	if next.Attaches() != v.Spec.Attaches() {
+		return Result{Err: failf(ErrInvalid, "service %s: a service can't change between running a program and selecting containers with --attach: create another", v.Spec.Name)}
+	}
 	if next.Global() != v.Spec.Global() || next.Job() != v.Spec.Job() {
 		return Result{Err: failf(ErrInvalid, "service %s: the mode of a service can't be changed: create another", v.Spec.Name)}
 	}
@@ -257,6 +264,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	v.Spec, v.VIPs = sp, vips
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
+	s.bindService(v)
 	if s.rules >= 2 {
 		v.Previous, v.prevRev, v.Update = &old, rev, nil
 		if s.dirty(v) && !sp.Job() { // a job begins anew
@@ -310,6 +318,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	delete(s.svcNames, v.Spec.Name)
 	s.removed[v.ID] = v
 	s.setPorts(v, nil, "")
+	s.bindService(v)
 	s.event("service", "remove", v.ID, v.Spec.Name)
 	s.touch(v.Spec.Networks)
 	for _, t := range slices.Clone(v.tasks) {

@@ -248,7 +248,7 @@ type TaskFilter struct {
 func (s *State) Tasks(f TaskFilter) []spec.Task {
 	var out []*task
 	add := func(t *task) {
-		if (f.Service == "" || t.Service == f.Service) && (f.Node == "" || t.Node == f.Node) && (f.All || !t.Status.State.Ended()) {
+		if (f.Service == "" || t.Service == f.Service || t.Backs(f.Service)) && (f.Node == "" || t.Node == f.Node) && (f.All || !t.Status.State.Ended()) {
 			out = append(out, t)
 		}
 	}
@@ -256,6 +256,9 @@ func (s *State) Tasks(f TaskFilter) []spec.Task {
 	case f.Service != "":
 		if v := s.services[f.Service]; v != nil {
 			for _, t := range v.tasks {
+				add(t)
+			}
+			for _, t := range s.backends(v) {
 				add(t)
 			}
 		}
@@ -595,9 +598,9 @@ func (s *State) Apply(index uint64, c Command) Result {
 	case c.UpdateTask != nil:
 		return s.updateTask(c.UpdateTask)
 	case c.UpsertNode != nil:
-		return s.upsertNode(c.UpsertNode)
+		return s.bindNode(s.upsertNode(c.UpsertNode))
 	case c.UpdateNode != nil:
-		return s.updateNode(c.UpdateNode)
+		return s.bindNode(s.updateNode(c.UpdateNode))
 	case c.SetNodeStatus != nil:
 		return s.setNodeStatus(c.SetNodeStatus)
 	case c.RemoveNode != nil:

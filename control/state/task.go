@@ -198,6 +198,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	}
 	s.seq++
 	s.put(t)
+	s.bindTask(t)
 	s.taskEvent(t, "create")
 	out := t.Task
 	return Result{Task: &out}
@@ -386,11 +387,11 @@ func (s *State) lose(t *task, now int64) {
 // task, on that network, with its addresses and names.
 func (s *State) Gave(e spec.Endpoint) bool {
 	t := s.tasks[e.Task]
-	if t == nil || !t.holds() || t.Node != e.Node || t.Name != e.TaskName || t.Service != e.Service {
+	if t == nil || !t.holds() || t.Node != e.Node || t.Name != e.TaskName {
 		return false
 	}
 	return slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {
-		return a.Network == e.Network && slices.Equal(a.Addrs, e.Addrs) &&
+		return a.Network == e.Network && cmp.Or(t.Service, a.Service) == e.Service && slices.Equal(a.Addrs, e.Addrs) &&
 			!slices.ContainsFunc(e.Aliases, func(x string) bool { return !slices.Contains(a.Aliases, x) })
 	})
 }

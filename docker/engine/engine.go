@@ -2,7 +2,7 @@
 //
 // It has two halves. The first is a plugin: the Engine calls it on a unix socket as a driver of
 // networks and as a driver of their addresses (plugin.go, driver.go, ipam.go). The second keeps the
-// Engine's networks as the cluster's are, and tells the managers the containers' names (sync.go).
+// Engine's networks as the cluster's are (sync.go), and describes its containers (containers.go).
 // The Engine starts containers before it answers on its own socket. So the first half never asks
 // the Engine anything.
 //
@@ -47,7 +47,6 @@ type Config struct {
 type Engine struct {
 	cfg   Config
 	store *store
-	pool  *pool
 	wake  chan struct{} // something has changed that the Engine's side depends on
 
 	mu       sync.Mutex
@@ -68,7 +67,7 @@ func New(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Engine{cfg: cfg, store: s, pool: newPool(), wake: make(chan struct{}, 1)}, nil
+	return &Engine{cfg: cfg, store: s, wake: make(chan struct{}, 1)}, nil
 }
 
 // Run serves the Engine until ctx ends.

@@ -3,13 +3,10 @@ package engine
 import (
 	"encoding/json"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/shoalnet/shoal/spec"
 )
 
 // call sends a request as the Engine does, and returns the answer.
@@ -96,29 +93,10 @@ func TestAddressTaken(t *testing.T) {
 	}
 }
 
-// TestPick: every free address is given once, and no other.
-func TestPick(t *testing.T) {
-	p := netip.MustParsePrefix("10.1.0.0/28")
-	n := spec.Network{ID: "net1", Name: "app", Subnets: []netip.Prefix{p}, Gateways: []netip.Addr{netip.MustParseAddr("10.1.0.1")}}
-	l := newPool()
-	taken := map[string]bool{"10.1.0.7": true}
-	seen := map[netip.Addr]bool{}
-	for range 12 {
-		a, err := l.pick(n, p, "n1", taken)
-		if err != nil || !p.Contains(a) || seen[a] || taken[a.String()] || a == n.Gateways[0] || a == p.Addr() || a == netip.MustParseAddr("10.1.0.15") {
-			t.Fatalf("%s, %v after %v", a, err, seen)
-		}
-		seen[a] = true
-	}
-	if a, err := l.pick(n, p, "n1", taken); err == nil || !strings.Contains(err.Error(), "no free address") {
-		t.Errorf("of a full network: %s, %v", a, err)
-	}
-	n.IPRanges = []netip.Prefix{netip.MustParsePrefix("10.1.0.8/30")}
-	l = newPool()
-	for range 4 {
-		if a, err := l.pick(n, p, "n2", nil); err != nil || !n.IPRanges[0].Contains(a) {
-			t.Errorf("of a range: %s, %v", a, err)
-		}
+func TestFullNetwork(t *testing.T) {
+	out := call(t, newEngine(t, &cluster{}, t.TempDir()), "IpamDriver.RequestAddress", `{"PoolID":"net1/10.1.0.0/28"}`)
+	if text, _ := out["Error"].(string); !strings.Contains(text, "no free address in 10.1.0.0/28") {
+		t.Errorf("got %v", out)
 	}
 }
 

@@ -9,11 +9,16 @@ import (
 	"net/http"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/shoalnet/shoal/client"
 )
 
-// callTimeout bounds one call of the Engine, which itself waits without a bound.
-const callTimeout = 30 * time.Second
+// callTimeout bounds one call of the Engine, which itself gives up after 30 seconds.
+const callTimeout = 25 * time.Second
+
+// timedOut begins the error of a call that has taken so long.
+const timedOut = "Shoal didn't finish"
 
 // maxCall is more than the Engine sends for a container with all ports published.
 const maxCall = 64 << 20
@@ -55,7 +60,7 @@ func (e *Engine) handler() http.Handler {
 	handle(mux, "IpamDriver.RequestPool", e.requestPool)
 	handle(mux, "IpamDriver.ReleasePool", nothing)
 	handle(mux, "IpamDriver.RequestAddress", e.requestAddress)
-	handle(mux, "IpamDriver.ReleaseAddress", e.releaseAddress)
+	handle(mux, "IpamDriver.ReleaseAddress", nothing)
 	return mux
 }
 
@@ -80,8 +85,8 @@ func handle[T any](mux *http.ServeMux, method string, fn func(context.Context, T
 		}
 		if err != nil {
 			text := client.Message(err)
-			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				text = fmt.Sprintf("Shoal didn't finish within %s: check with 'shoal doctor' and 'shoal node ls': %s", callTimeout, text)
+			if ctx.Err() != nil || connect.CodeOf(err) == connect.CodeDeadlineExceeded {
+				text = fmt.Sprintf("%s within %s: check with 'shoal doctor' and 'shoal node ls': %s", timedOut, callTimeout, text)
 			}
 			out = map[string]string{"Err": text, "Error": text}
 		}

@@ -9,16 +9,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	docker "github.com/moby/moby/client"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
@@ -54,7 +52,7 @@ func (e *Engine) sync(ctx context.Context) {
 			said = ""
 		} else if err != nil && ctx.Err() == nil && said != err.Error() {
 			said = err.Error()
-			if errors.Is(err, errNoCluster) || errors.Is(err, errWorker) {
+			if errors.Is(err, client.ErrNoCluster) {
 				e.cfg.Log.Info("containers of Docker Engine can't use Shoal's networks", "engine", e.cfg.Host, "reason", err)
 			} else {
 				e.cfg.Log.Warn("can't compare Docker Engine's networks with Shoal's; retrying", "engine", e.cfg.Host, "error", err)
@@ -82,8 +80,6 @@ func (e *Engine) session(ctx context.Context, ok func()) (found bool, err error)
 		return true, err
 	}
 	defer d.Close()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	first, cancelFirst := context.WithTimeout(ctx, syncTimeout)
 	v, err := d.ServerVersion(first, docker.ServerVersionOptions{})
 	cancelFirst()
@@ -93,125 +89,165 @@ func (e *Engine) session(ctx context.Context, ok func()) (found bool, err error)
 	if v.Platform.Name == "Shoal" {
 		return false, nil // another agent's
 	}
-	events := d.Events(ctx, docker.EventsListOptions{Filters: docker.Filters{}.Add("type", "container", "network").Add("event", "start", "rename", "connect", "create", "destroy")})
-	go e.watchNetworks(ctx) // ends with ctx
-	again := map[string]bool{}
-	for {
-		one, cancelOne := context.WithTimeout(ctx, syncTimeout)
-		err := e.compare(one, d, again)
-		cancelOne()
-		if err != nil {
-			return true, err
+	node, err := e.node(ctx)
+	if err != nil {
+		return true, err
+	}
+	return true, (&run{Engine: e, docker: d, node: node, refused: map[string][]string{}, revived: map[string]bool{}}).follow(ctx, ok)
+}
+
+// run is the work with one run of the Engine.
+type run struct {
+	*Engine
+	docker *docker.Client
+	node   *client.Attacher
+
+	refused  map[string][]string // findings, by the ID of each task that was described
+	revived  map[string]bool     // containers that revive has tried
+	reviving sync.WaitGroup
+}
+
+// follow compares whenever something has changed, until the Engine or ctx ends.
+func (r *run) follow(ctx context.Context, ok func()) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer r.reviving.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	events := r.docker.Events(ctx, docker.EventsListOptions{Filters: docker.Filters{}.Add("type", "container", "network").
+		Add("event", "start", "rename", "connect", "destroy", "pause", "unpause", "health_status")})
+	wg.Go(func() { r.watchNetworks(ctx) })
+	tick := time.NewTicker(syncInterval)
+	defer tick.Stop()
+	for changed := ""; ; {
+		if err := r.compare(ctx, changed); err != nil {
+			return err
 		}
 		ok()
-		clear(again)
-		t := time.NewTimer(syncInterval)
+		changed = ""
 		select {
 		case m := <-events.Messages:
-			again[cmp.Or(m.Actor.Attributes["container"], m.Actor.ID)] = true
+			changed = cmp.Or(m.Actor.Attributes["container"], m.Actor.ID)
 		case err := <-events.Err:
-			t.Stop()
-			return true, fmt.Errorf("events of Docker Engine: %w", err)
-		case <-e.wake:
-		case <-t.C:
-		}
-		t.Stop()
-		if ctx.Err() != nil {
-			return true, nil
+			return fmt.Errorf("events of Docker Engine: %w", err)
+		case <-r.wake:
+		case <-tick.C:
+			clear(r.refused) // describe all again: a name may be free by now
+		case <-ctx.Done():
+			return nil
 		}
 	}
 }
 
-// watchNetworks wakes sync when the cluster's networks change.
-func (e *Engine) watchNetworks(ctx context.Context) {
-	for ctx.Err() == nil {
-		s, err := e.cfg.Client.Control.Events(ctx, connect.NewRequest(&shoalv1.EventsRequest{}))
-		if err == nil {
-			for s.Receive() {
-				if s.Msg().Type == "network" {
-					e.kick()
-				}
-			}
-			s.Close()
+// watchNetworks wakes follow when the cluster's networks change.
+func (r *run) watchNetworks(ctx context.Context) {
+	for seen := ""; ctx.Err() == nil; {
+		_, version, err := r.node.Networks(ctx, seen)
+		if version != seen {
+			seen = version
+			r.kick()
 		}
-		sleep.For(ctx, syncRetry)
+		if err != nil {
+			sleep.For(ctx, syncRetry)
+		}
 	}
 }
 
+// find replaces the findings, and logs the new ones.
 func (e *Engine) find(findings []string) {
+	slices.Sort(findings)
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	for _, f := range findings {
+		if !slices.Contains(e.findings, f) {
+			e.cfg.Log.Warn("a problem with Docker Engine", "problem", f)
+		}
+	}
 	e.findings = findings
 }
 
-// compare brings the Engine's networks in line with the cluster's, and the containers' names with
-// the Engine's. It looks again at the containers in again, even if it knows them.
-func (e *Engine) compare(ctx context.Context, d *docker.Client, again map[string]bool) error {
-	attached, _, err := e.attached(ctx)
+// compare brings the Engine's networks in line with the cluster's, and the containers' tasks with
+// the Engine. changed is the ID of a container to look at, even if it is known.
+func (r *run) compare(session context.Context, changed string) error {
+	ctx, cancel := context.WithTimeout(session, syncTimeout)
+	defer cancel()
+	findings, err := r.networks(ctx)
 	if err != nil {
 		return err
 	}
-	all, _, err := e.cfg.Client.Networks(ctx)
+	list, err := r.docker.ContainerList(ctx, docker.ContainerListOptions{All: true})
 	if err != nil {
 		return err
 	}
-	wanted := map[string]spec.Network{}
-	for _, n := range all {
-		if n.Driver == spec.DriverOverlay && !slices.Contains(predefined, n.Name) {
-			if wanted[n.Id], err = api.ToNetwork(n); err != nil {
-				return err
-			}
+	containers := slices.DeleteFunc(list.Items, func(c container.Summary) bool { return !r.uses(c) })
+	for _, c := range containers {
+		if c.State == container.StateExited && !r.revived[c.ID] {
+			r.revived[c.ID] = true
+			r.reviving.Go(func() { r.revive(session, c.ID) })
 		}
 	}
-	err = e.networks(ctx, d, wanted)
-	return errors.Join(err, e.names(ctx, d, attached, again))
+	maps.DeleteFunc(r.revived, func(id string, _ bool) bool {
+		return !slices.ContainsFunc(containers, func(c container.Summary) bool { return c.ID == id && c.State == container.StateExited })
+	})
+	err = r.describeAll(ctx, containers, changed)
+	for _, refused := range r.refused {
+		findings = append(findings, refused...)
+	}
+	r.find(findings)
+	return err
 }
 
-// networks makes and removes the Engine's networks.
-func (e *Engine) networks(ctx context.Context, d *docker.Client, wanted map[string]spec.Network) error {
-	list, err := d.NetworkList(ctx, docker.NetworkListOptions{})
-	if err != nil {
-		return err
+// wanted returns the networks that the Engine should have, by ID.
+func (r *run) wanted(ctx context.Context) (map[string]spec.Network, error) {
+	all, _, err := r.node.Networks(ctx, "")
+	wanted := map[string]spec.Network{}
+	for _, n := range all {
+		if n.GetDriver() == spec.DriverOverlay && !slices.Contains(predefined, n.GetName()) {
+			if wanted[n.GetId()], err = api.ToNetwork(n); err != nil {
+				return nil, err
+			}
+		}
 	}
-	var errs []error
-	foreign, have := map[string]bool{}, map[string]bool{}
+	return wanted, err
+}
+
+// networks makes and removes the Engine's networks. What fails for one network is a finding.
+func (r *run) networks(ctx context.Context) (findings []string, err error) {
+	wanted, err := r.wanted(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list, err := r.docker.NetworkList(ctx, docker.NetworkListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	taken := map[string]bool{}
 	for _, n := range list.Items {
 		id := n.Labels[labelNetwork]
-		if n.Driver != e.cfg.Driver || id == "" {
-			foreign[n.Name] = true
-			continue
-		}
-		if _, ok := wanted[id]; !ok || have[id] {
-			if _, err := d.NetworkRemove(ctx, n.ID, docker.NetworkRemoveOptions{}); err != nil {
-				errs = append(errs, fmt.Errorf("remove Docker's network %s, which is gone from Shoal: %w", n.Name, err))
-			}
-			continue
-		}
-		have[id] = true
-		if _, ok := e.store.network(n.ID); !ok { // the record was lost
-			errs = append(errs, e.store.change(func(s *records) { s.Networks[n.ID] = id }))
-		}
-	}
-	var findings []string
-	for id, n := range wanted {
+		_, stays := wanted[id]
 		switch {
-		case have[id]:
-		case foreign[n.Name]:
-			findings = append(findings, fmt.Sprintf("Docker has a network %s of its own, so its containers can't use Shoal's: remove it with 'docker network rm %s', or give Shoal's another name", n.Name, n.Name))
+		case n.Driver != r.cfg.Driver || id == "":
+			taken[n.Name] = true
+		case stays:
+			delete(wanted, id)
+			if _, ok := r.store.network(n.ID); !ok { // the record was lost
+				err = errors.Join(err, r.store.change(func(s *records) { s.Networks[n.ID] = id }))
+			}
 		default:
-			if err := e.create(ctx, d, n); err != nil {
-				errs = append(errs, fmt.Errorf("create Docker's network %s: %w", n.Name, err))
+			if _, err := r.docker.NetworkRemove(ctx, n.ID, docker.NetworkRemoveOptions{}); err != nil {
+				taken[n.Name] = true
+				findings = append(findings, fmt.Sprintf("can't remove Docker's network %s, which is gone from Shoal: %v: disconnect its containers", n.Name, err))
 			}
 		}
 	}
-	slices.Sort(findings)
-	if !slices.Equal(findings, e.Findings()) {
-		for _, f := range findings {
-			e.cfg.Log.Warn(f)
+	for _, n := range wanted {
+		if taken[n.Name] {
+			findings = append(findings, fmt.Sprintf("Docker has a network %s of its own, so its containers can't use Shoal's: remove it with 'docker network rm %s', or give Shoal's another name", n.Name, n.Name))
+		} else if err := r.create(ctx, r.docker, n); err != nil {
+			findings = append(findings, fmt.Sprintf("can't create network %s in Docker: %v", n.Name, err))
 		}
 	}
-	e.find(findings)
-	return errors.Join(errs...)
+	return findings, err
 }
 
 func (e *Engine) create(ctx context.Context, d *docker.Client, n spec.Network) error {
@@ -234,95 +270,4 @@ func (e *Engine) create(ctx context.Context, d *docker.Client, n spec.Network) e
 	}
 	_, err := d.NetworkCreate(ctx, n.Name, docker.NetworkCreateOptions{Driver: e.cfg.Driver, IPAM: ipam, Internal: n.Internal, Options: opt, Labels: map[string]string{labelNetwork: n.ID}})
 	return err
-}
-
-// names tells the managers what the Engine calls its containers.
-func (e *Engine) names(ctx context.Context, d *docker.Client, attached []*shoalv1.Task, again map[string]bool) error {
-	byNetns, known := map[string]*shoalv1.Task{}, map[string]*shoalv1.Task{}
-	for _, t := range attached {
-		byNetns[t.Spec.Owner.Netns], known[t.Spec.Owner.Id] = t, t
-	}
-	if len(byNetns) == 0 {
-		return nil
-	}
-	list, err := d.ContainerList(ctx, docker.ContainerListOptions{})
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, c := range list.Items {
-		if t := known[c.ID]; !e.uses(c) || t != nil && !again[c.ID] && maps.Equal(t.Spec.Labels, c.Labels) {
-			continue
-		}
-		got, err := d.ContainerInspect(ctx, c.ID, docker.ContainerInspectOptions{})
-		if err != nil || got.Container.NetworkSettings == nil {
-			continue // it has ended meanwhile
-		}
-		if t := byNetns[got.Container.NetworkSettings.SandboxKey]; t != nil {
-			errs = append(errs, e.name(ctx, t, got.Container))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// uses reports whether a container is on one of Shoal's networks.
-func (e *Engine) uses(c container.Summary) bool {
-	if c.NetworkSettings == nil {
-		return false
-	}
-	for _, n := range c.NetworkSettings.Networks {
-		if _, ours := e.store.network(n.NetworkID); ours {
-			return true
-		}
-	}
-	return false
-}
-
-// name gives a task the name, aliases and labels of its container.
-func (e *Engine) name(ctx context.Context, t *shoalv1.Task, c container.InspectResponse) error {
-	name, short := strings.TrimPrefix(c.Name, "/"), c.ID[:min(len(c.ID), 12)]
-	common := []string{short, name}
-	if c.Config != nil {
-		common = append(common, c.Config.Hostname)
-	}
-	if t.Name != name && t.Name != name+"-"+short {
-		err := e.cfg.Client.RenameTask(ctx, t.Id, name)
-		if connect.CodeOf(err) == connect.CodeAlreadyExists || connect.CodeOf(err) == connect.CodeInvalidArgument {
-			// Another node's container has it, for instance: they share it.
-			err = e.cfg.Client.RenameTask(ctx, t.Id, name+"-"+short)
-		}
-		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-			return fmt.Errorf("name of container %s: %w", name, err)
-		}
-	}
-	has := name
-	if t.Name != name {
-		now, err := e.cfg.Client.Task(ctx, t.Id)
-		if err != nil {
-			return nil // it has ended meanwhile
-		}
-		has = now.Name
-	}
-	a := &shoalv1.Attached{Id: c.ID, Labels: map[string]string{}}
-	if c.Config != nil {
-		a.Labels = c.Config.Labels
-	}
-	for _, n := range c.NetworkSettings.Networks {
-		id, ours := e.store.network(n.NetworkID)
-		if !ours {
-			continue
-		}
-		at := &shoalv1.NetworkAttachment{Network: id}
-		for _, alias := range slices.Concat(common, n.Aliases) {
-			if alias != has && spec.ValidateNewName("alias", alias) == nil && !slices.Contains(at.Aliases, alias) {
-				at.Aliases = append(at.Aliases, alias)
-			}
-		}
-		a.Networks = append(a.Networks, at)
-	}
-	err := e.cfg.Client.UpdateTask(ctx, &shoalv1.UpdateTaskRequest{Ref: t.Id, Attached: a})
-	if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-		return fmt.Errorf("names of container %s: %s", name, client.Message(err))
-	}
-	return nil
 }

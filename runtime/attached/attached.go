@@ -276,7 +276,7 @@ func (r *Runtime) Prepare(ctx context.Context, t runtime.Task, progress func(str
 			}
 		}
 	}
-	return t.Spec, fmt.Errorf("the container has not started within %s: %s is no network namespace", comeTimeout, o.Netns)
+	return t.Spec, fmt.Errorf("%w: the container has not started within %s: %s is no network namespace", runtime.ErrGone, comeTimeout, o.Netns)
 }
 
 // Create implements runtime.Runtime.
@@ -513,13 +513,8 @@ func (r *Runtime) DNSSockets(ctx context.Context, id string) (net.PacketConn, ne
 
 // Reset implements runtime.Runtime.
 func (r *Runtime) Reset(ctx context.Context, id string, addrs []netip.Addr) error {
-	r.mu.Lock()
-	e, ns := r.all[id], ""
-	if e != nil {
-		ns = e.Status.Sandbox.Netns
-	}
-	r.mu.Unlock()
-	if e == nil {
+	ns, foreign := r.netns(id)
+	if !foreign {
 		return r.Runtime.Reset(ctx, id, addrs)
 	}
 	if ns == "" {
@@ -557,10 +552,29 @@ func (r *Runtime) Usage(ctx context.Context, id string) (runtime.Usage, error) {
 
 // Listening implements runtime.Runtime.
 func (r *Runtime) Listening(ctx context.Context, id string, all bool) (runtime.Sockets, error) {
-	if r.find(id) == nil {
+	ns, foreign := r.netns(id)
+	if !foreign {
 		return r.Runtime.Listening(ctx, id, all)
 	}
-	return runtime.Sockets{}, ErrForeign
+	if ns == "" {
+		return runtime.Sockets{}, nil
+	}
+	var up nl.Sockets
+	err := nl.Do(ns, func() (err error) {
+		up, err = nl.Listening(all)
+		return err
+	})
+	return runtime.Sockets{Serves: up.Serves, Maybe: up.Maybe}, err
+}
+
+// netns returns the name of an attached container's namespace, which is empty after its release.
+func (r *Runtime) netns(id string) (name string, foreign bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.all[id]; e != nil {
+		return e.Status.Sandbox.Netns, true
+	}
+	return "", false
 }
 
 // The rest is the owner's to do.

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
 }
 
 type Network struct {
@@ -97,9 +97,10 @@ type Network struct {
 	Options       map[string]string      `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Version       uint64                 `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`            // ID, of driver bridge
-	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`        // deny: only connections that a rule allows; empty: allow
-	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"` // its packets leave a node only through WireGuard
+	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                  // ID, of driver bridge
+	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`              // deny: only connections that a rule allows; empty: allow
+	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`       // its packets leave a node only through WireGuard
+	Unattachable  bool                   `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"` // workers can't attach containers to it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +243,13 @@ func (x *Network) GetPolicy() string {
 func (x *Network) GetEncrypted() bool {
 	if x != nil {
 		return x.Encrypted
+	}
+	return false
+}
+
+func (x *Network) GetUnattachable() bool {
+	if x != nil {
+		return x.Unattachable
 	}
 	return false
 }
@@ -1773,6 +1781,7 @@ type ServiceSpec struct {
 	AllowFrom        []string               `protobuf:"bytes,23,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`                      // who may connect: SERVICE, NETWORK or CIDR[:PORT]; empty: by the networks' policies
 	AllowTo          []string               `protobuf:"bytes,24,rep,name=allow_to,json=allowTo,proto3" json:"allow_to,omitempty"`                            // where its tasks may connect to
 	Balance          *Balance               `protobuf:"bytes,30,opt,name=balance,proto3" json:"balance,omitempty"`                                           // of connections to the virtual IP; absent: the defaults
+	Attach           []string               `protobuf:"bytes,31,rep,name=attach,proto3" json:"attach,omitempty"`                                             // label=KEY[=VALUE]: it runs nothing, and attached containers that match all are its backends
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1978,6 +1987,13 @@ func (x *ServiceSpec) GetAllowTo() []string {
 func (x *ServiceSpec) GetBalance() *Balance {
 	if x != nil {
 		return x.Balance
+	}
+	return nil
+}
+
+func (x *ServiceSpec) GetAttach() []string {
+	if x != nil {
+		return x.Attach
 	}
 	return nil
 }
@@ -2508,6 +2524,7 @@ type Attachment struct {
 	Joined        uint64                 `protobuf:"varint,6,opt,name=joined,proto3" json:"joined,omitempty"`   // version of the task that it was connected at; 0: from the start
 	Fixed         bool                   `protobuf:"varint,7,opt,name=fixed,proto3" json:"fixed,omitempty"`     // the addresses were asked for
 	Mac           string                 `protobuf:"bytes,8,opt,name=mac,proto3" json:"mac,omitempty"`          // that was asked for
+	Service       string                 `protobuf:"bytes,9,opt,name=service,proto3" json:"service,omitempty"`  // ID of the service of which an attached container is a backend here
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2594,6 +2611,13 @@ func (x *Attachment) GetFixed() bool {
 func (x *Attachment) GetMac() string {
 	if x != nil {
 		return x.Mac
+	}
+	return ""
+}
+
+func (x *Attachment) GetService() string {
+	if x != nil {
+		return x.Service
 	}
 	return ""
 }
@@ -2796,6 +2820,7 @@ type Task struct {
 	Run            int32                  `protobuf:"varint,17,opt,name=run,proto3" json:"run,omitempty"`                                               // starts that were asked for after the first
 	Stopping       *Stopping              `protobuf:"bytes,18,opt,name=stopping,proto3" json:"stopping,omitempty"`                                      // of the stop that is asked for; absent: as the spec has it
 	Revision       uint64                 `protobuf:"varint,19,opt,name=revision,proto3" json:"revision,omitempty"`                                     // its service's when it was made, told by the leader; 0: of no service
+	Unready        string                 `protobuf:"bytes,20,opt,name=unready,proto3" json:"unready,omitempty"`                                        // see Attached
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2961,6 +2986,13 @@ func (x *Task) GetRevision() uint64 {
 		return x.Revision
 	}
 	return 0
+}
+
+func (x *Task) GetUnready() string {
+	if x != nil {
+		return x.Unready
+	}
+	return ""
 }
 
 type NodeInfo struct {
@@ -3351,9 +3383,10 @@ type CreateNetworkRequest struct {
 	Mtu           int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	Internal      bool                   `protobuf:"varint,8,opt,name=internal,proto3" json:"internal,omitempty"`
 	Options       map[string]string      `protobuf:"bytes,9,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`     // ID or name, of driver bridge
-	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`         // as of CreateServiceRequest
-	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"` // allow (empty) or deny
+	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                  // ID or name, of driver bridge
+	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                      // as of CreateServiceRequest
+	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`              // allow (empty) or deny
+	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"` // workers can't attach containers to it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3470,6 +3503,13 @@ func (x *CreateNetworkRequest) GetPolicy() string {
 		return x.Policy
 	}
 	return ""
+}
+
+func (x *CreateNetworkRequest) GetUnattachable() bool {
+	if x != nil {
+		return x.Unattachable
+	}
+	return false
 }
 
 type CreateNetworkResponse struct {
@@ -5190,19 +5230,557 @@ func (x *UpdateTaskRequest) GetAttached() *Attached {
 	return nil
 }
 
+type ListAttachableRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID
+	Ref           string                 `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`   // of one network; empty: all to which the node may attach
+	Seen          string                 `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"` // an earlier answer's version: wait some seconds for another
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttachableRequest) Reset() {
+	*x = ListAttachableRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttachableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttachableRequest) ProtoMessage() {}
+
+func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
+func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *ListAttachableRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListAttachableRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *ListAttachableRequest) GetSeen() string {
+	if x != nil {
+		return x.Seen
+	}
+	return ""
+}
+
+type ListAttachableResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Networks      []*Network             `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttachableResponse) Reset() {
+	*x = ListAttachableResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttachableResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttachableResponse) ProtoMessage() {}
+
+func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
+func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *ListAttachableResponse) GetNetworks() []*Network {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *ListAttachableResponse) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+type ListAttachedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`   // ID
+	Owner         *Owner                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"` // only tasks whose owner has the fields that are set
+	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`   // ID; empty: any
+	Seen          uint64                 `protobuf:"varint,4,opt,name=seen,proto3" json:"seen,omitempty"`  // a version of that task: wait a moment for another
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttachedRequest) Reset() {
+	*x = ListAttachedRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttachedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttachedRequest) ProtoMessage() {}
+
+func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
+func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *ListAttachedRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListAttachedRequest) GetOwner() *Owner {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+func (x *ListAttachedRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ListAttachedRequest) GetSeen() uint64 {
+	if x != nil {
+		return x.Seen
+	}
+	return 0
+}
+
+type ListAttachedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tasks         []*Task                `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttachedResponse) Reset() {
+	*x = ListAttachedResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttachedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttachedResponse) ProtoMessage() {}
+
+func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
+func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *ListAttachedResponse) GetTasks() []*Task {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+// ChangeAttachedRequest names tasks by their whole IDs.
+type ChangeAttachedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID
+	// Types that are valid to be assigned to Change:
+	//
+	//	*ChangeAttachedRequest_Create
+	//	*ChangeAttachedRequest_Connect
+	//	*ChangeAttachedRequest_Disconnect
+	//	*ChangeAttachedRequest_Rename
+	//	*ChangeAttachedRequest_Update
+	//	*ChangeAttachedRequest_Remove
+	Change        isChangeAttachedRequest_Change `protobuf_oneof:"change"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeAttachedRequest) Reset() {
+	*x = ChangeAttachedRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeAttachedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeAttachedRequest) ProtoMessage() {}
+
+func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
+func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *ChangeAttachedRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ChangeAttachedRequest) GetChange() isChangeAttachedRequest_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *ChangeAttachedRequest) GetCreate() *CreateTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeAttachedRequest_Create); ok {
+			return x.Create
+		}
+	}
+	return nil
+}
+
+func (x *ChangeAttachedRequest) GetConnect() *ConnectNetworkRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeAttachedRequest_Connect); ok {
+			return x.Connect
+		}
+	}
+	return nil
+}
+
+func (x *ChangeAttachedRequest) GetDisconnect() *DisconnectNetworkRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeAttachedRequest_Disconnect); ok {
+			return x.Disconnect
+		}
+	}
+	return nil
+}
+
+func (x *ChangeAttachedRequest) GetRename() *RenameTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeAttachedRequest_Rename); ok {
+			return x.Rename
+		}
+	}
+	return nil
+}
+
+func (x *ChangeAttachedRequest) GetUpdate() *UpdateTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeAttachedRequest_Update); ok {
+			return x.Update
+		}
+	}
+	return nil
+}
+
+func (x *ChangeAttachedRequest) GetRemove() string {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeAttachedRequest_Remove); ok {
+			return x.Remove
+		}
+	}
+	return ""
+}
+
+type isChangeAttachedRequest_Change interface {
+	isChangeAttachedRequest_Change()
+}
+
+type ChangeAttachedRequest_Create struct {
+	Create *CreateTaskRequest `protobuf:"bytes,2,opt,name=create,proto3,oneof"` // the task's ID derives from the one that is given
+}
+
+type ChangeAttachedRequest_Connect struct {
+	Connect *ConnectNetworkRequest `protobuf:"bytes,3,opt,name=connect,proto3,oneof"`
+}
+
+type ChangeAttachedRequest_Disconnect struct {
+	Disconnect *DisconnectNetworkRequest `protobuf:"bytes,4,opt,name=disconnect,proto3,oneof"`
+}
+
+type ChangeAttachedRequest_Rename struct {
+	Rename *RenameTaskRequest `protobuf:"bytes,5,opt,name=rename,proto3,oneof"`
+}
+
+type ChangeAttachedRequest_Update struct {
+	Update *UpdateTaskRequest `protobuf:"bytes,6,opt,name=update,proto3,oneof"`
+}
+
+type ChangeAttachedRequest_Remove struct {
+	Remove string `protobuf:"bytes,7,opt,name=remove,proto3,oneof"`
+}
+
+func (*ChangeAttachedRequest_Create) isChangeAttachedRequest_Change() {}
+
+func (*ChangeAttachedRequest_Connect) isChangeAttachedRequest_Change() {}
+
+func (*ChangeAttachedRequest_Disconnect) isChangeAttachedRequest_Change() {}
+
+func (*ChangeAttachedRequest_Rename) isChangeAttachedRequest_Change() {}
+
+func (*ChangeAttachedRequest_Update) isChangeAttachedRequest_Change() {}
+
+func (*ChangeAttachedRequest_Remove) isChangeAttachedRequest_Change() {}
+
+type ChangeAttachedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Refused       []string               `protobuf:"bytes,2,rep,name=refused,proto3" json:"refused,omitempty"` // why aliases of an update were left out
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeAttachedResponse) Reset() {
+	*x = ChangeAttachedResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeAttachedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeAttachedResponse) ProtoMessage() {}
+
+func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
+func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *ChangeAttachedResponse) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *ChangeAttachedResponse) GetRefused() []string {
+	if x != nil {
+		return x.Refused
+	}
+	return nil
+}
+
+type OfferAddressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Subnet        string                 `protobuf:"bytes,3,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferAddressRequest) Reset() {
+	*x = OfferAddressRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferAddressRequest) ProtoMessage() {}
+
+func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
+func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *OfferAddressRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *OfferAddressRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *OfferAddressRequest) GetSubnet() string {
+	if x != nil {
+		return x.Subnet
+	}
+	return ""
+}
+
+type OfferAddressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Addr          string                 `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"` // empty: the subnet is full
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferAddressResponse) Reset() {
+	*x = OfferAddressResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferAddressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferAddressResponse) ProtoMessage() {}
+
+func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
+func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *OfferAddressResponse) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
 // Attached is what is known of another program's container since it was attached.
 type Attached struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // that its owner gave it
 	Labels        map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Networks      []*NetworkAttachment   `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"` // its aliases on each
+	Networks      []*NetworkAttachment   `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`    // its aliases on each
+	Unready       string                 `protobuf:"bytes,4,opt,name=unready,proto3" json:"unready,omitempty"`      // why it can take no connections of a service, like "paused"; empty: it can
+	Unpublish     bool                   `protobuf:"varint,5,opt,name=unpublish,proto3" json:"unpublish,omitempty"` // its owner publishes its ports, so Shoal no longer does
+	Dns           []string               `protobuf:"bytes,6,rep,name=dns,proto3" json:"dns,omitempty"`              // its own resolvers; none: the node's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5214,7 +5792,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5227,7 +5805,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Attached) GetId() string {
@@ -5251,6 +5829,27 @@ func (x *Attached) GetNetworks() []*NetworkAttachment {
 	return nil
 }
 
+func (x *Attached) GetUnready() string {
+	if x != nil {
+		return x.Unready
+	}
+	return ""
+}
+
+func (x *Attached) GetUnpublish() bool {
+	if x != nil {
+		return x.Unpublish
+	}
+	return false
+}
+
+func (x *Attached) GetDns() []string {
+	if x != nil {
+		return x.Dns
+	}
+	return nil
+}
+
 type UpdateTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -5260,7 +5859,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5871,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5884,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -5304,7 +5903,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5316,7 +5915,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5329,7 +5928,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -5348,7 +5947,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5360,7 +5959,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5373,7 +5972,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -5397,7 +5996,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5409,7 +6008,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5422,7 +6021,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -5476,7 +6075,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +6087,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +6100,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -5521,7 +6120,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5533,7 +6132,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5546,7 +6145,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -5571,7 +6170,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5583,7 +6182,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5596,7 +6195,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 type JoinNodeRequest struct {
@@ -5611,7 +6210,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5623,7 +6222,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5636,7 +6235,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -5681,7 +6280,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +6292,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +6305,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -5762,7 +6361,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5774,7 +6373,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5787,7 +6386,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -5815,7 +6414,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5827,7 +6426,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5840,7 +6439,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -5860,7 +6459,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5872,7 +6471,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5885,7 +6484,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -5913,7 +6512,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5925,7 +6524,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5938,7 +6537,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Lock) GetKey() string {
@@ -5965,7 +6564,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5977,7 +6576,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5990,7 +6589,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -6008,7 +6607,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6619,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6632,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 type ShowTokenRequest struct {
@@ -6045,7 +6644,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6057,7 +6656,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6070,7 +6669,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -6091,7 +6690,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6103,7 +6702,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6116,7 +6715,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -6149,7 +6748,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6161,7 +6760,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6174,7 +6773,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -6193,7 +6792,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6205,7 +6804,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6218,7 +6817,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -6236,7 +6835,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6248,7 +6847,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6261,7 +6860,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 type ShowCAResponse struct {
@@ -6277,7 +6876,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6289,7 +6888,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6302,7 +6901,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -6349,7 +6948,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6361,7 +6960,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6374,7 +6973,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -6393,7 +6992,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6405,7 +7004,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6418,7 +7017,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -6436,7 +7035,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6448,7 +7047,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6461,7 +7060,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 type RotateCAResponse struct {
@@ -6473,7 +7072,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6485,7 +7084,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6498,7 +7097,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -6517,7 +7116,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +7128,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +7141,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -6563,7 +7162,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6575,7 +7174,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6588,7 +7187,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -6621,7 +7220,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6633,7 +7232,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6646,7 +7245,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -6665,7 +7264,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6677,7 +7276,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6690,7 +7289,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -6712,7 +7311,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6724,7 +7323,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6737,7 +7336,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -6777,7 +7376,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6789,7 +7388,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6802,7 +7401,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -6822,7 +7421,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6834,7 +7433,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6847,7 +7446,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -6873,7 +7472,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6885,7 +7484,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6898,7 +7497,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -6918,7 +7517,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7529,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7542,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -6968,7 +7567,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6980,7 +7579,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6993,7 +7592,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 type TaskBlobsRequest struct {
@@ -7006,7 +7605,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7018,7 +7617,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7031,7 +7630,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -7057,7 +7656,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7069,7 +7668,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7082,7 +7681,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -7102,7 +7701,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7114,7 +7713,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7127,7 +7726,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -7169,7 +7768,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7181,7 +7780,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7194,7 +7793,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -7287,7 +7886,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7299,7 +7898,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7312,7 +7911,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -7354,7 +7953,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7366,7 +7965,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7379,7 +7978,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -7453,7 +8052,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7465,7 +8064,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7478,7 +8077,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -7702,7 +8301,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7714,7 +8313,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7727,7 +8326,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *HeldImage) GetName() string {
@@ -7760,7 +8359,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7772,7 +8371,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7785,7 +8384,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -7805,7 +8404,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7817,7 +8416,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7830,7 +8429,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -7856,7 +8455,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7868,7 +8467,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7881,7 +8480,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -7903,7 +8502,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7915,7 +8514,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7928,7 +8527,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -7966,7 +8565,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7978,7 +8577,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7991,7 +8590,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -8037,7 +8636,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8049,7 +8648,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8062,7 +8661,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 type FlowsResponse struct {
@@ -8075,7 +8674,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8087,7 +8686,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8100,7 +8699,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -8133,7 +8732,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8145,7 +8744,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8158,7 +8757,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -8228,7 +8827,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8240,7 +8839,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8253,7 +8852,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -8333,7 +8932,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8345,7 +8944,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8358,7 +8957,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -8417,7 +9016,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8429,7 +9028,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8442,7 +9041,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -8544,7 +9143,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8556,7 +9155,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8569,7 +9168,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 type TasksResponse struct {
@@ -8581,7 +9180,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8593,7 +9192,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8606,7 +9205,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -8626,7 +9225,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8638,7 +9237,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8651,7 +9250,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -8679,7 +9278,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8691,7 +9290,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8704,7 +9303,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -8737,7 +9336,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8749,7 +9348,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8762,7 +9361,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -8783,7 +9382,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8795,7 +9394,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8808,7 +9407,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -8848,7 +9447,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8860,7 +9459,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8873,7 +9472,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -8972,7 +9571,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8984,7 +9583,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8997,7 +9596,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -9022,7 +9621,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9034,7 +9633,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9047,7 +9646,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 type ExecResponse struct {
@@ -9064,7 +9663,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9076,7 +9675,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9089,7 +9688,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -9161,7 +9760,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9173,7 +9772,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9186,7 +9785,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -9239,7 +9838,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9251,7 +9850,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9264,7 +9863,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -9328,7 +9927,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9340,7 +9939,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9353,7 +9952,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CopySource) GetPath() string {
@@ -9391,7 +9990,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9403,7 +10002,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9416,7 +10015,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -9490,7 +10089,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9502,7 +10101,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9515,7 +10114,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -9599,7 +10198,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9611,7 +10210,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9624,7 +10223,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -9649,7 +10248,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9661,7 +10260,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9674,7 +10273,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 type PauseRequest struct {
@@ -9687,7 +10286,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +10298,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +10311,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -9737,7 +10336,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9749,7 +10348,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9762,7 +10361,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 type LimitRequest struct {
@@ -9775,7 +10374,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9787,7 +10386,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9800,7 +10399,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -9825,7 +10424,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9837,7 +10436,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9850,7 +10449,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 type ChangesRequest struct {
@@ -9862,7 +10461,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9874,7 +10473,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9887,7 +10486,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -9906,7 +10505,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9918,7 +10517,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9931,7 +10530,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -9950,7 +10549,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9962,7 +10561,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9975,7 +10574,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -9994,7 +10593,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10006,7 +10605,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10019,7 +10618,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -10043,7 +10642,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10055,7 +10654,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10068,7 +10667,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -10122,7 +10721,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10134,7 +10733,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10147,7 +10746,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -10167,7 +10766,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10179,7 +10778,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10192,7 +10791,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -10218,7 +10817,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10230,7 +10829,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10243,7 +10842,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -10262,7 +10861,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10274,7 +10873,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10287,7 +10886,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -10306,7 +10905,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10318,7 +10917,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10331,7 +10930,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -10349,7 +10948,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10361,7 +10960,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10374,7 +10973,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 type SaveSnapshotResponse struct {
@@ -10386,7 +10985,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10398,7 +10997,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10411,7 +11010,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -10436,7 +11035,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10448,7 +11047,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10461,7 +11060,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Image) GetName() string {
@@ -10521,7 +11120,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10533,7 +11132,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10546,7 +11145,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 type ImageListResponse struct {
@@ -10559,7 +11158,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10571,7 +11170,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10584,7 +11183,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -10612,7 +11211,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10624,7 +11223,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10637,7 +11236,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -10673,7 +11272,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10685,7 +11284,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10698,7 +11297,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -10742,7 +11341,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10754,7 +11353,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10767,7 +11366,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -10808,7 +11407,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +11419,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +11432,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -10861,7 +11460,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10873,7 +11472,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10886,7 +11485,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -10920,7 +11519,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11531,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11544,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -10971,7 +11570,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10983,7 +11582,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10996,7 +11595,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -11016,7 +11615,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11028,7 +11627,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11041,7 +11640,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -11068,7 +11667,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11080,7 +11679,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11093,7 +11692,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -11120,7 +11719,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11731,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11744,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -11171,7 +11770,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11183,7 +11782,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11196,7 +11795,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -11216,7 +11815,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11228,7 +11827,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11241,7 +11840,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -11268,7 +11867,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11280,7 +11879,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11293,7 +11892,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -11319,7 +11918,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11331,7 +11930,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11344,7 +11943,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -11365,7 +11964,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11377,7 +11976,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11390,7 +11989,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -11415,7 +12014,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11427,7 +12026,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11440,7 +12039,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 type ImageSaveRequest struct {
@@ -11452,7 +12051,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11464,7 +12063,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11477,7 +12076,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -11496,7 +12095,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11508,7 +12107,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11521,7 +12120,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -11543,7 +12142,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11555,7 +12154,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11568,7 +12167,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -11612,7 +12211,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11624,7 +12223,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11637,7 +12236,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -11686,7 +12285,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11698,7 +12297,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11711,7 +12310,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -11750,7 +12349,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11762,7 +12361,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11775,7 +12374,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Volume) GetName() string {
@@ -11835,7 +12434,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11847,7 +12446,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11860,7 +12459,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 type VolumeListResponse struct {
@@ -11873,7 +12472,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11885,7 +12484,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11898,7 +12497,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -11926,7 +12525,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11938,7 +12537,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11951,7 +12550,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -11984,7 +12583,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11996,7 +12595,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12009,7 +12608,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -12029,7 +12628,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12041,7 +12640,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12054,7 +12653,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -12079,7 +12678,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12091,7 +12690,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12104,7 +12703,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 type VolumeExportRequest struct {
@@ -12116,7 +12715,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12128,7 +12727,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12141,7 +12740,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -12160,7 +12759,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12172,7 +12771,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12185,7 +12784,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -12205,7 +12804,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12217,7 +12816,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12230,7 +12829,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -12255,7 +12854,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12267,7 +12866,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12280,7 +12879,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 // RestoreSnapshot makes the cluster of a snapshot, with this node as its manager.
@@ -12295,7 +12894,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12307,7 +12906,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12320,7 +12919,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -12354,7 +12953,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12366,7 +12965,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12379,7 +12978,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -12397,7 +12996,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12409,7 +13008,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12422,7 +13021,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 type InfoRequest struct {
@@ -12433,7 +13032,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12445,7 +13044,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12458,7 +13057,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 type InfoResponse struct {
@@ -12494,7 +13093,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12506,7 +13105,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12519,7 +13118,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -12707,7 +13306,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12719,7 +13318,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12732,7 +13331,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -12813,7 +13412,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12825,7 +13424,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12838,7 +13437,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -12904,7 +13503,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12916,7 +13515,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12929,7 +13528,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -12984,7 +13583,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12996,7 +13595,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13009,7 +13608,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -13035,7 +13634,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13047,7 +13646,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13060,7 +13659,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -13078,7 +13677,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13090,7 +13689,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13103,7 +13702,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 type DoctorRequest struct {
@@ -13114,7 +13713,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13126,7 +13725,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13139,7 +13738,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 type DoctorResponse struct {
@@ -13152,7 +13751,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13164,7 +13763,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13177,7 +13776,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -13206,7 +13805,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13218,7 +13817,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13231,7 +13830,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -13272,7 +13871,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13284,7 +13883,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13297,7 +13896,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112, 2}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -13330,7 +13929,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13342,7 +13941,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13355,7 +13954,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -13419,7 +14018,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13431,7 +14030,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13444,7 +14043,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -13501,7 +14100,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13513,7 +14112,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13526,7 +14125,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -13662,7 +14261,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13674,7 +14273,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13687,7 +14286,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -13729,7 +14328,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13741,7 +14340,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13754,7 +14353,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -13791,7 +14390,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13803,7 +14402,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13816,7 +14415,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -13876,7 +14475,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13888,7 +14487,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13901,7 +14500,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -14012,7 +14611,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14024,7 +14623,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14037,7 +14636,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -14068,7 +14667,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14080,7 +14679,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14093,7 +14692,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -14148,7 +14747,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14160,7 +14759,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14173,7 +14772,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -14202,7 +14801,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14214,7 +14813,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14227,7 +14826,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -14273,7 +14872,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14285,7 +14884,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14298,7 +14897,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -14354,7 +14953,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xc3\x04\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe7\x04\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -14373,7 +14972,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"created_ms\x18\r \x01(\x03R\tcreatedMs\x12\x12\n" +
 	"\x04node\x18\x0e \x01(\tR\x04node\x12\x16\n" +
 	"\x06policy\x18\x0f \x01(\tR\x06policy\x12\x1c\n" +
-	"\tencrypted\x18\x14 \x01(\bR\tencrypted\x1a9\n" +
+	"\tencrypted\x18\x14 \x01(\bR\tencrypted\x12\"\n" +
+	"\funattachable\x18\x15 \x01(\bR\funattachable\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -14558,7 +15158,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x10\n" +
-	"\x03nat\x18\x06 \x01(\bR\x03nat\"\xea\a\n" +
+	"\x03nat\x18\x06 \x01(\bR\x03nat\"\x82\b\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -14588,7 +15188,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"allow_from\x18\x17 \x03(\tR\tallowFrom\x12\x19\n" +
 	"\ballow_to\x18\x18 \x03(\tR\aallowTo\x12+\n" +
-	"\abalance\x18\x1e \x01(\v2\x11.shoal.v1.BalanceR\abalance\x1a9\n" +
+	"\abalance\x18\x1e \x01(\v2\x11.shoal.v1.BalanceR\abalance\x12\x16\n" +
+	"\x06attach\x18\x1f \x03(\tR\x06attach\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"n\n" +
@@ -14639,7 +15240,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\brevision\x18\x11 \x01(\x04R\brevision\"9\n" +
 	"\tNodeFault\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xc6\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xe0\x01\n" +
 	"\n" +
 	"Attachment\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
@@ -14649,7 +15250,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aleaving\x18\x05 \x01(\x04R\aleaving\x12\x16\n" +
 	"\x06joined\x18\x06 \x01(\x04R\x06joined\x12\x14\n" +
 	"\x05fixed\x18\a \x01(\bR\x05fixed\x12\x10\n" +
-	"\x03mac\x18\b \x01(\tR\x03mac\"\x90\x02\n" +
+	"\x03mac\x18\b \x01(\tR\x03mac\x12\x18\n" +
+	"\aservice\x18\t \x01(\tR\aservice\"\x90\x02\n" +
 	"\n" +
 	"TaskStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
@@ -14667,7 +15269,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\xe6\x04\n" +
+	"\t_grace_ns\"\x80\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -14689,7 +15291,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10listen_within_ms\x18\x10 \x01(\x03R\x0elistenWithinMs\x12\x10\n" +
 	"\x03run\x18\x11 \x01(\x05R\x03run\x12.\n" +
 	"\bstopping\x18\x12 \x01(\v2\x12.shoal.v1.StoppingR\bstopping\x12\x1a\n" +
-	"\brevision\x18\x13 \x01(\x04R\brevision\"\xad\t\n" +
+	"\brevision\x18\x13 \x01(\x04R\brevision\x12\x18\n" +
+	"\aunready\x18\x14 \x01(\tR\aunready\"\xad\t\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -14744,7 +15347,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"subnetSize\x12$\n" +
 	"\x0edata_path_port\x18\x04 \x01(\x05R\fdataPathPort\x12\x18\n" +
 	"\aencrypt\x18\n" +
-	" \x01(\bR\aencrypt\"\x81\x04\n" +
+	" \x01(\bR\aencrypt\"\xa5\x04\n" +
 	"\x14CreateNetworkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06driver\x18\x02 \x01(\tR\x06driver\x12B\n" +
@@ -14758,7 +15361,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\n" +
 	" \x01(\tR\x04node\x12\x0e\n" +
 	"\x02id\x18\v \x01(\tR\x02id\x12\x16\n" +
-	"\x06policy\x18\f \x01(\tR\x06policy\x1a9\n" +
+	"\x06policy\x18\f \x01(\tR\x06policy\x12\"\n" +
+	"\funattachable\x18\r \x01(\bR\funattachable\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -14874,11 +15478,48 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\arestart\x18\x03 \x01(\tH\x00R\arestart\x88\x01\x01\x12.\n" +
 	"\battached\x18\x04 \x01(\v2\x12.shoal.v1.AttachedR\battachedB\n" +
 	"\n" +
-	"\b_restart\"\xc6\x01\n" +
+	"\b_restart\"Q\n" +
+	"\x15ListAttachableRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
+	"\x03ref\x18\x02 \x01(\tR\x03ref\x12\x12\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\"a\n" +
+	"\x16ListAttachableResponse\x12-\n" +
+	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\"x\n" +
+	"\x13ListAttachedRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12%\n" +
+	"\x05owner\x18\x02 \x01(\v2\x0f.shoal.v1.OwnerR\x05owner\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\tR\x04task\x12\x12\n" +
+	"\x04seen\x18\x04 \x01(\x04R\x04seen\"<\n" +
+	"\x14ListAttachedResponse\x12$\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\"\xf7\x02\n" +
+	"\x15ChangeAttachedRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x125\n" +
+	"\x06create\x18\x02 \x01(\v2\x1b.shoal.v1.CreateTaskRequestH\x00R\x06create\x12;\n" +
+	"\aconnect\x18\x03 \x01(\v2\x1f.shoal.v1.ConnectNetworkRequestH\x00R\aconnect\x12D\n" +
+	"\n" +
+	"disconnect\x18\x04 \x01(\v2\".shoal.v1.DisconnectNetworkRequestH\x00R\n" +
+	"disconnect\x125\n" +
+	"\x06rename\x18\x05 \x01(\v2\x1b.shoal.v1.RenameTaskRequestH\x00R\x06rename\x125\n" +
+	"\x06update\x18\x06 \x01(\v2\x1b.shoal.v1.UpdateTaskRequestH\x00R\x06update\x12\x18\n" +
+	"\x06remove\x18\a \x01(\tH\x00R\x06removeB\b\n" +
+	"\x06change\"V\n" +
+	"\x16ChangeAttachedResponse\x12\"\n" +
+	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\x12\x18\n" +
+	"\arefused\x18\x02 \x03(\tR\arefused\"[\n" +
+	"\x13OfferAddressRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x16\n" +
+	"\x06subnet\x18\x03 \x01(\tR\x06subnet\"*\n" +
+	"\x14OfferAddressResponse\x12\x12\n" +
+	"\x04addr\x18\x01 \x01(\tR\x04addr\"\x90\x02\n" +
 	"\bAttached\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1e.shoal.v1.Attached.LabelsEntryR\x06labels\x127\n" +
-	"\bnetworks\x18\x03 \x03(\v2\x1b.shoal.v1.NetworkAttachmentR\bnetworks\x1a9\n" +
+	"\bnetworks\x18\x03 \x03(\v2\x1b.shoal.v1.NetworkAttachmentR\bnetworks\x12\x18\n" +
+	"\aunready\x18\x04 \x01(\tR\aunready\x12\x1c\n" +
+	"\tunpublish\x18\x05 \x01(\bR\tunpublish\x12\x10\n" +
+	"\x03dns\x18\x06 \x03(\tR\x03dns\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
@@ -15555,7 +16196,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xaa\x17\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xf2\x19\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -15604,7 +16245,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vAssignments\x12\x1c.shoal.v1.AssignmentsRequest\x1a\x1d.shoal.v1.AssignmentsResponse0\x01\x12;\n" +
 	"\x06Report\x12\x17.shoal.v1.ReportRequest\x1a\x18.shoal.v1.ReportResponse\x12S\n" +
 	"\x0eCheckEndpoints\x12\x1f.shoal.v1.CheckEndpointsRequest\x1a .shoal.v1.CheckEndpointsResponse\x12D\n" +
-	"\tFindImage\x12\x1a.shoal.v1.FindImageRequest\x1a\x1b.shoal.v1.FindImageResponse2\xe3\x11\n" +
+	"\tFindImage\x12\x1a.shoal.v1.FindImageRequest\x1a\x1b.shoal.v1.FindImageResponse\x12S\n" +
+	"\x0eListAttachable\x12\x1f.shoal.v1.ListAttachableRequest\x1a .shoal.v1.ListAttachableResponse\x12M\n" +
+	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
+	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12M\n" +
+	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse2\xe3\x11\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -15665,7 +16310,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 234)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 242)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -15730,184 +16375,192 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*RenameTaskRequest)(nil),           // 60: shoal.v1.RenameTaskRequest
 	(*RenameTaskResponse)(nil),          // 61: shoal.v1.RenameTaskResponse
 	(*UpdateTaskRequest)(nil),           // 62: shoal.v1.UpdateTaskRequest
-	(*Attached)(nil),                    // 63: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),          // 64: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),            // 65: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),           // 66: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),           // 67: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),          // 68: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),           // 69: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),          // 70: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),             // 71: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),            // 72: shoal.v1.JoinNodeResponse
-	(*Certificate)(nil),                 // 73: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),     // 74: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),    // 75: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                        // 76: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),            // 77: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),           // 78: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),            // 79: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),           // 80: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),          // 81: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),         // 82: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),               // 83: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),              // 84: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),            // 85: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),           // 86: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),             // 87: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),            // 88: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),         // 89: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),        // 90: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),           // 91: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),          // 92: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),           // 93: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),          // 94: shoal.v1.UpdateBlobResponse
-	(*ListBlobsRequest)(nil),            // 95: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),           // 96: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),           // 97: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),          // 98: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),            // 99: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),           // 100: shoal.v1.TaskBlobsResponse
-	(*AssignmentsRequest)(nil),          // 101: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),         // 102: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                       // 103: shoal.v1.Trust
-	(*GossipKey)(nil),                   // 104: shoal.v1.GossipKey
-	(*ReportRequest)(nil),               // 105: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                   // 106: shoal.v1.HeldImage
-	(*ReportResponse)(nil),              // 107: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),       // 108: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),      // 109: shoal.v1.CheckEndpointsResponse
-	(*FindImageRequest)(nil),            // 110: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),           // 111: shoal.v1.FindImageResponse
-	(*FlowsRequest)(nil),                // 112: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 113: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 114: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 115: shoal.v1.TraceRequest
-	(*TraceTunnel)(nil),                 // 116: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 117: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 118: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 119: shoal.v1.TasksResponse
-	(*StatsRequest)(nil),                // 120: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 121: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 122: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 123: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 124: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 125: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 126: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 127: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 128: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 129: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 130: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 131: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 132: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 133: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 134: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 135: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 136: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 137: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 138: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 139: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 140: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 141: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 142: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 143: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 144: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 145: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 146: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 147: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 148: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 149: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 150: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 151: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 152: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 153: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 154: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 155: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 156: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 157: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 158: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 159: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 160: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 161: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 162: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 163: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 164: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 165: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 166: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 167: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 168: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 169: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 170: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 171: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 172: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 173: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 174: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 175: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 176: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 177: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 178: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 179: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 180: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 181: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 182: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 183: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 184: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 185: shoal.v1.VolumeImportResponse
-	(*RestoreSnapshotRequest)(nil),      // 186: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 187: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 188: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 189: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 190: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 191: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 192: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 193: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 194: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 195: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 196: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 197: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 198: shoal.v1.DoctorResponse
-	nil,                                 // 199: shoal.v1.Network.LabelsEntry
-	nil,                                 // 200: shoal.v1.Network.OptionsEntry
-	nil,                                 // 201: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 202: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 203: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 204: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 205: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 206: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 207: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 208: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 209: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 210: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 211: shoal.v1.Event.AttributesEntry
-	nil,                                 // 212: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 213: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 214: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 215: shoal.v1.UpdateBlobRequest.LabelsEntry
-	nil,                                 // 216: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 217: shoal.v1.ReportRequest.EngineLabelsEntry
-	(*ReportRequest_Fault)(nil),         // 218: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 219: shoal.v1.CheckEndpointsRequest.Claim
-	(*TraceResponse_Step)(nil),          // 220: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 221: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 222: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 223: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 224: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 225: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 226: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 227: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 228: shoal.v1.ChangesResponse.Change
-	nil,                                 // 229: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 230: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 231: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 232: shoal.v1.VolumeCreateRequest.OptionsEntry
-	(*DoctorResponse_Check)(nil),        // 233: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 234: shoal.v1.DoctorResponse.Object
+	(*ListAttachableRequest)(nil),       // 63: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),      // 64: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),         // 65: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),        // 66: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),       // 67: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),      // 68: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),         // 69: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),        // 70: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                    // 71: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),          // 72: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),            // 73: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),           // 74: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),           // 75: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),          // 76: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),           // 77: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),          // 78: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),             // 79: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),            // 80: shoal.v1.JoinNodeResponse
+	(*Certificate)(nil),                 // 81: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),     // 82: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),    // 83: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                        // 84: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),            // 85: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),           // 86: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),            // 87: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),           // 88: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),          // 89: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),         // 90: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),               // 91: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),              // 92: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),            // 93: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),           // 94: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),             // 95: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),            // 96: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),         // 97: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),        // 98: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),           // 99: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),          // 100: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),           // 101: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),          // 102: shoal.v1.UpdateBlobResponse
+	(*ListBlobsRequest)(nil),            // 103: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),           // 104: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),           // 105: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),          // 106: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),            // 107: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),           // 108: shoal.v1.TaskBlobsResponse
+	(*AssignmentsRequest)(nil),          // 109: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),         // 110: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                       // 111: shoal.v1.Trust
+	(*GossipKey)(nil),                   // 112: shoal.v1.GossipKey
+	(*ReportRequest)(nil),               // 113: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                   // 114: shoal.v1.HeldImage
+	(*ReportResponse)(nil),              // 115: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),       // 116: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),      // 117: shoal.v1.CheckEndpointsResponse
+	(*FindImageRequest)(nil),            // 118: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),           // 119: shoal.v1.FindImageResponse
+	(*FlowsRequest)(nil),                // 120: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),               // 121: shoal.v1.FlowsResponse
+	(*Flow)(nil),                        // 122: shoal.v1.Flow
+	(*TraceRequest)(nil),                // 123: shoal.v1.TraceRequest
+	(*TraceTunnel)(nil),                 // 124: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),               // 125: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                // 126: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),               // 127: shoal.v1.TasksResponse
+	(*StatsRequest)(nil),                // 128: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),               // 129: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),               // 130: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),              // 131: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                 // 132: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),               // 133: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),              // 134: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                // 135: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                 // 136: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                // 137: shoal.v1.LogsResponse
+	(*CopySource)(nil),                  // 138: shoal.v1.CopySource
+	(*CopyRequest)(nil),                 // 139: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                // 140: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                 // 141: shoal.v1.KillRequest
+	(*KillResponse)(nil),                // 142: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                // 143: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),               // 144: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                // 145: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),               // 146: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),              // 147: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),             // 148: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),               // 149: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),              // 150: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),               // 151: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),              // 152: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                  // 153: shoal.v1.TopRequest
+	(*TopResponse)(nil),                 // 154: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                 // 155: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                // 156: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),         // 157: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 158: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                       // 159: shoal.v1.Image
+	(*ImageListRequest)(nil),            // 160: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),           // 161: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),            // 162: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),           // 163: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),               // 164: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),            // 165: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),           // 166: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),         // 167: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),        // 168: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),          // 169: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),           // 170: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),         // 171: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),         // 172: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),        // 173: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),            // 174: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),           // 175: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),             // 176: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),            // 177: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),            // 178: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),           // 179: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),           // 180: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),            // 181: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),           // 182: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                      // 183: shoal.v1.Volume
+	(*VolumeListRequest)(nil),           // 184: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),          // 185: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),         // 186: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),        // 187: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),         // 188: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),        // 189: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),         // 190: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),        // 191: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),         // 192: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),        // 193: shoal.v1.VolumeImportResponse
+	(*RestoreSnapshotRequest)(nil),      // 194: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),               // 195: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),              // 196: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                 // 197: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                // 198: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                 // 199: shoal.v1.InitRequest
+	(*InitResponse)(nil),                // 200: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                 // 201: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                // 202: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                // 203: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),               // 204: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),               // 205: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),              // 206: shoal.v1.DoctorResponse
+	nil,                                 // 207: shoal.v1.Network.LabelsEntry
+	nil,                                 // 208: shoal.v1.Network.OptionsEntry
+	nil,                                 // 209: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                 // 210: shoal.v1.Blob.LabelsEntry
+	nil,                                 // 211: shoal.v1.Container.SysctlsEntry
+	nil,                                 // 212: shoal.v1.Mount.LabelsEntry
+	nil,                                 // 213: shoal.v1.Mount.DriverOptsEntry
+	nil,                                 // 214: shoal.v1.ServiceSpec.LabelsEntry
+	nil,                                 // 215: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 216: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 217: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 218: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 219: shoal.v1.Event.AttributesEntry
+	nil,                                 // 220: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 221: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 222: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 223: shoal.v1.UpdateBlobRequest.LabelsEntry
+	nil,                                 // 224: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 225: shoal.v1.ReportRequest.EngineLabelsEntry
+	(*ReportRequest_Fault)(nil),         // 226: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 227: shoal.v1.CheckEndpointsRequest.Claim
+	(*TraceResponse_Step)(nil),          // 228: shoal.v1.TraceResponse.Step
+	(*StatsResponse_Task)(nil),          // 229: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 230: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 231: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 232: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 233: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 234: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 235: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 236: shoal.v1.ChangesResponse.Change
+	nil,                                 // 237: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 238: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 239: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 240: shoal.v1.VolumeCreateRequest.OptionsEntry
+	(*DoctorResponse_Check)(nil),        // 241: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 242: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	199, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	200, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	207, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	208, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
 	5,   // 2: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	201, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	209, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 4: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 5: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 6: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -15915,12 +16568,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 8: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 9: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 10: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	202, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	210, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 12: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	203, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	204, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	205, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	206, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	211, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	212, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	213, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	214, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 17: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 18: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 19: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -15939,11 +16592,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	16,  // 32: shoal.v1.Task.ports:type_name -> shoal.v1.Port
 	23,  // 33: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	26,  // 34: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	207, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	208, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	215, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	216, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 37: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	209, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	210, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	217, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	218, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
 	1,   // 40: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 41: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	27,  // 42: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
@@ -15952,7 +16605,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	22,  // 45: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
 	22,  // 46: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	27,  // 47: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	211, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	219, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	17,  // 49: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	22,  // 50: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
 	17,  // 51: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
@@ -15968,247 +16621,264 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	27,  // 61: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
 	27,  // 62: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
 	12,  // 63: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	63,  // 64: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	212, // 65: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 66: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	27,  // 67: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	28,  // 68: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	213, // 69: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	28,  // 70: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 71: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	29,  // 72: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	28,  // 73: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 74: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	73,  // 75: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	103, // 76: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	76,  // 77: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	73,  // 78: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	76,  // 79: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	28,  // 80: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	214, // 81: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	214, // 82: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 83: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 84: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	215, // 85: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 86: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 87: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 88: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	27,  // 89: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 90: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	22,  // 91: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	28,  // 92: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	29,  // 93: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	103, // 94: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	104, // 95: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 96: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	216, // 97: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	218, // 98: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	217, // 99: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 100: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	106, // 101: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	219, // 102: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	114, // 103: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	116, // 104: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	220, // 105: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	116, // 106: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	27,  // 107: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	221, // 108: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	222, // 109: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	224, // 110: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	225, // 111: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	226, // 112: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	227, // 113: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	130, // 114: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 115: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	228, // 116: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	25,  // 117: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	151, // 118: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	156, // 119: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	156, // 120: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	151, // 121: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	229, // 122: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	230, // 123: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	175, // 124: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	231, // 125: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	232, // 126: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	175, // 127: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	28,  // 128: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 129: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 130: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	28,  // 131: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	233, // 132: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	234, // 133: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	25,  // 134: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	223, // 135: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	130, // 136: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 137: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	30,  // 138: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	32,  // 139: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	34,  // 140: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	36,  // 141: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	38,  // 142: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	44,  // 143: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	46,  // 144: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	48,  // 145: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	50,  // 146: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	52,  // 147: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	54,  // 148: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	56,  // 149: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	58,  // 150: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	60,  // 151: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	62,  // 152: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	91,  // 153: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	93,  // 154: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	95,  // 155: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	97,  // 156: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	99,  // 157: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	65,  // 158: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	67,  // 159: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	69,  // 160: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	42,  // 161: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	40,  // 162: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	79,  // 163: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	81,  // 164: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	83,  // 165: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	87,  // 166: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 167: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	85,  // 168: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	149, // 169: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	74,  // 170: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	77,  // 171: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	71,  // 172: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	89,  // 173: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	101, // 174: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	105, // 175: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	108, // 176: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	110, // 177: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	152, // 178: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	154, // 179: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	157, // 180: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	159, // 181: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	161, // 182: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	162, // 183: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	164, // 184: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	166, // 185: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	168, // 186: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	170, // 187: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	172, // 188: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	173, // 189: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	176, // 190: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	178, // 191: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	180, // 192: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	182, // 193: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	184, // 194: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	124, // 195: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	125, // 196: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	131, // 197: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	128, // 198: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	147, // 199: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	133, // 200: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	135, // 201: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	137, // 202: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	139, // 203: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	141, // 204: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	143, // 205: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	145, // 206: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	118, // 207: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	120, // 208: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	122, // 209: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	115, // 210: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	112, // 211: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	189, // 212: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	191, // 213: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	193, // 214: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	195, // 215: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	197, // 216: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	187, // 217: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	186, // 218: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	31,  // 219: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	33,  // 220: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	35,  // 221: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	37,  // 222: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	39,  // 223: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	45,  // 224: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	47,  // 225: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	49,  // 226: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	51,  // 227: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	53,  // 228: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	55,  // 229: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	57,  // 230: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	59,  // 231: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	61,  // 232: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	64,  // 233: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	92,  // 234: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	94,  // 235: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	96,  // 236: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	98,  // 237: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	100, // 238: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	66,  // 239: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	68,  // 240: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	70,  // 241: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	43,  // 242: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	41,  // 243: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	80,  // 244: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	82,  // 245: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	84,  // 246: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	88,  // 247: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 248: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	86,  // 249: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	150, // 250: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	75,  // 251: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	78,  // 252: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	72,  // 253: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	90,  // 254: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	102, // 255: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	107, // 256: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	109, // 257: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	111, // 258: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	153, // 259: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	155, // 260: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	158, // 261: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	160, // 262: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	163, // 263: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	163, // 264: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	165, // 265: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	167, // 266: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	169, // 267: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	171, // 268: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	155, // 269: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	174, // 270: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	177, // 271: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	179, // 272: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	181, // 273: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	183, // 274: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	185, // 275: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	127, // 276: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	126, // 277: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	132, // 278: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	129, // 279: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	148, // 280: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	134, // 281: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	136, // 282: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	138, // 283: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	140, // 284: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	142, // 285: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	144, // 286: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	146, // 287: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	119, // 288: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	121, // 289: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	123, // 290: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	117, // 291: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	113, // 292: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	190, // 293: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	192, // 294: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	194, // 295: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	196, // 296: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	198, // 297: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	188, // 298: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	192, // 299: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	219, // [219:300] is the sub-list for method output_type
-	138, // [138:219] is the sub-list for method input_type
-	138, // [138:138] is the sub-list for extension type_name
-	138, // [138:138] is the sub-list for extension extendee
-	0,   // [0:138] is the sub-list for field type_name
+	71,  // 64: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 65: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 66: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	27,  // 67: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	52,  // 68: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	36,  // 69: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	38,  // 70: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	60,  // 71: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	62,  // 72: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	27,  // 73: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	220, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 75: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	27,  // 76: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	28,  // 77: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	221, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	28,  // 79: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 80: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	29,  // 81: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	28,  // 82: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 83: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	81,  // 84: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	111, // 85: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	84,  // 86: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	81,  // 87: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	84,  // 88: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	28,  // 89: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	222, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	222, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 92: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 93: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	223, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 95: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 96: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 97: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	27,  // 98: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 99: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	22,  // 100: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	28,  // 101: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	29,  // 102: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	111, // 103: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	112, // 104: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 105: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	224, // 106: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	226, // 107: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	225, // 108: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 109: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	114, // 110: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	227, // 111: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	122, // 112: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	124, // 113: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	228, // 114: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	124, // 115: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	27,  // 116: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	229, // 117: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	230, // 118: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	232, // 119: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	233, // 120: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	234, // 121: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	235, // 122: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	138, // 123: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 124: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	236, // 125: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	25,  // 126: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	159, // 127: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	164, // 128: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	164, // 129: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	159, // 130: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	237, // 131: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	238, // 132: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	183, // 133: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	239, // 134: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	240, // 135: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	183, // 136: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	28,  // 137: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 138: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 139: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	28,  // 140: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	241, // 141: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	242, // 142: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	25,  // 143: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	231, // 144: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	138, // 145: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 146: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	30,  // 147: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	32,  // 148: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	34,  // 149: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	36,  // 150: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	38,  // 151: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	44,  // 152: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	46,  // 153: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	48,  // 154: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	50,  // 155: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	52,  // 156: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	54,  // 157: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	56,  // 158: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	58,  // 159: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	60,  // 160: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	62,  // 161: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	99,  // 162: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	101, // 163: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	103, // 164: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	105, // 165: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	107, // 166: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	73,  // 167: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	75,  // 168: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	77,  // 169: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	42,  // 170: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	40,  // 171: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	87,  // 172: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	89,  // 173: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	91,  // 174: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	95,  // 175: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 176: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	93,  // 177: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	157, // 178: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 179: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	85,  // 180: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	79,  // 181: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	97,  // 182: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	109, // 183: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	113, // 184: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	116, // 185: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	118, // 186: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	63,  // 187: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	65,  // 188: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	67,  // 189: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	69,  // 190: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	160, // 191: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	162, // 192: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	165, // 193: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	167, // 194: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	169, // 195: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	170, // 196: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	172, // 197: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	174, // 198: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	176, // 199: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	178, // 200: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	180, // 201: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	181, // 202: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	184, // 203: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	186, // 204: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	188, // 205: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	190, // 206: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	192, // 207: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	132, // 208: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	133, // 209: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	139, // 210: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	136, // 211: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	155, // 212: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	141, // 213: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	143, // 214: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	145, // 215: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	147, // 216: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	149, // 217: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	151, // 218: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	153, // 219: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	126, // 220: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	128, // 221: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	130, // 222: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	123, // 223: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	120, // 224: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	197, // 225: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	199, // 226: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	201, // 227: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	203, // 228: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	205, // 229: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	195, // 230: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	194, // 231: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	31,  // 232: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	33,  // 233: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	35,  // 234: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	37,  // 235: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	39,  // 236: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	45,  // 237: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	47,  // 238: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	49,  // 239: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	51,  // 240: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	53,  // 241: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	55,  // 242: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	57,  // 243: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	59,  // 244: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	61,  // 245: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	72,  // 246: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	100, // 247: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	102, // 248: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	104, // 249: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	106, // 250: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	108, // 251: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	74,  // 252: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	76,  // 253: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	78,  // 254: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	43,  // 255: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	41,  // 256: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	88,  // 257: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	90,  // 258: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	92,  // 259: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	96,  // 260: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 261: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	94,  // 262: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	158, // 263: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 264: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	86,  // 265: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	80,  // 266: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	98,  // 267: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	110, // 268: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	115, // 269: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	117, // 270: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	119, // 271: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	64,  // 272: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	66,  // 273: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	68,  // 274: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	70,  // 275: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	161, // 276: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	163, // 277: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	166, // 278: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	168, // 279: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	171, // 280: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	171, // 281: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	173, // 282: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	175, // 283: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	177, // 284: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	179, // 285: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	163, // 286: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	182, // 287: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	185, // 288: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	187, // 289: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	189, // 290: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	191, // 291: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	193, // 292: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	135, // 293: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	134, // 294: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	140, // 295: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	137, // 296: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	156, // 297: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	142, // 298: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	144, // 299: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	146, // 300: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	148, // 301: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	150, // 302: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	152, // 303: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	154, // 304: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	127, // 305: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	129, // 306: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	131, // 307: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	125, // 308: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	121, // 309: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	198, // 310: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	200, // 311: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	202, // 312: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	204, // 313: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	206, // 314: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	196, // 315: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	200, // 316: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	232, // [232:317] is the sub-list for method output_type
+	147, // [147:232] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -16219,38 +16889,46 @@ func file_shoal_v1_shoal_proto_init() {
 	file_shoal_v1_shoal_proto_msgTypes[25].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[45].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[61].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[66].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[123].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[66].OneofWrappers = []any{
+		(*ChangeAttachedRequest_Create)(nil),
+		(*ChangeAttachedRequest_Connect)(nil),
+		(*ChangeAttachedRequest_Disconnect)(nil),
+		(*ChangeAttachedRequest_Rename)(nil),
+		(*ChangeAttachedRequest_Update)(nil),
+		(*ChangeAttachedRequest_Remove)(nil),
+	}
+	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[131].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[126].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[134].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[130].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[138].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[131].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[139].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[220].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[228].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   234,
+			NumMessages:   242,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

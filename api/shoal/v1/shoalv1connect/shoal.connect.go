@@ -132,6 +132,14 @@ const (
 	ControlCheckEndpointsProcedure = "/shoal.v1.Control/CheckEndpoints"
 	// ControlFindImageProcedure is the fully-qualified name of the Control's FindImage RPC.
 	ControlFindImageProcedure = "/shoal.v1.Control/FindImage"
+	// ControlListAttachableProcedure is the fully-qualified name of the Control's ListAttachable RPC.
+	ControlListAttachableProcedure = "/shoal.v1.Control/ListAttachable"
+	// ControlListAttachedProcedure is the fully-qualified name of the Control's ListAttached RPC.
+	ControlListAttachedProcedure = "/shoal.v1.Control/ListAttached"
+	// ControlChangeAttachedProcedure is the fully-qualified name of the Control's ChangeAttached RPC.
+	ControlChangeAttachedProcedure = "/shoal.v1.Control/ChangeAttached"
+	// ControlOfferAddressProcedure is the fully-qualified name of the Control's OfferAddress RPC.
+	ControlOfferAddressProcedure = "/shoal.v1.Control/OfferAddress"
 	// NodeImageListProcedure is the fully-qualified name of the Node's ImageList RPC.
 	NodeImageListProcedure = "/shoal.v1.Node/ImageList"
 	// NodeImagePullProcedure is the fully-qualified name of the Node's ImagePull RPC.
@@ -274,6 +282,12 @@ type ControlClient interface {
 	// FindImage tells a node which others have an image that it is to run, and permits
 	// it to read the image from them.
 	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
+	// A node's calls for the containers of other programs on it. Workers may make them, too.
+	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
+	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
+	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
+	// OfferAddress names a free address, and another one each time. It allocates nothing.
+	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
 }
 
 // NewControlClient constructs a client for the shoal.v1.Control service. By default, it uses the
@@ -527,6 +541,30 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("FindImage")),
 			connect.WithClientOptions(opts...),
 		),
+		listAttachable: connect.NewClient[v1.ListAttachableRequest, v1.ListAttachableResponse](
+			httpClient,
+			baseURL+ControlListAttachableProcedure,
+			connect.WithSchema(controlMethods.ByName("ListAttachable")),
+			connect.WithClientOptions(opts...),
+		),
+		listAttached: connect.NewClient[v1.ListAttachedRequest, v1.ListAttachedResponse](
+			httpClient,
+			baseURL+ControlListAttachedProcedure,
+			connect.WithSchema(controlMethods.ByName("ListAttached")),
+			connect.WithClientOptions(opts...),
+		),
+		changeAttached: connect.NewClient[v1.ChangeAttachedRequest, v1.ChangeAttachedResponse](
+			httpClient,
+			baseURL+ControlChangeAttachedProcedure,
+			connect.WithSchema(controlMethods.ByName("ChangeAttached")),
+			connect.WithClientOptions(opts...),
+		),
+		offerAddress: connect.NewClient[v1.OfferAddressRequest, v1.OfferAddressResponse](
+			httpClient,
+			baseURL+ControlOfferAddressProcedure,
+			connect.WithSchema(controlMethods.ByName("OfferAddress")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -572,6 +610,10 @@ type controlClient struct {
 	report            *connect.Client[v1.ReportRequest, v1.ReportResponse]
 	checkEndpoints    *connect.Client[v1.CheckEndpointsRequest, v1.CheckEndpointsResponse]
 	findImage         *connect.Client[v1.FindImageRequest, v1.FindImageResponse]
+	listAttachable    *connect.Client[v1.ListAttachableRequest, v1.ListAttachableResponse]
+	listAttached      *connect.Client[v1.ListAttachedRequest, v1.ListAttachedResponse]
+	changeAttached    *connect.Client[v1.ChangeAttachedRequest, v1.ChangeAttachedResponse]
+	offerAddress      *connect.Client[v1.OfferAddressRequest, v1.OfferAddressResponse]
 }
 
 // CreateNetwork calls shoal.v1.Control.CreateNetwork.
@@ -774,6 +816,26 @@ func (c *controlClient) FindImage(ctx context.Context, req *connect.Request[v1.F
 	return c.findImage.CallUnary(ctx, req)
 }
 
+// ListAttachable calls shoal.v1.Control.ListAttachable.
+func (c *controlClient) ListAttachable(ctx context.Context, req *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error) {
+	return c.listAttachable.CallUnary(ctx, req)
+}
+
+// ListAttached calls shoal.v1.Control.ListAttached.
+func (c *controlClient) ListAttached(ctx context.Context, req *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error) {
+	return c.listAttached.CallUnary(ctx, req)
+}
+
+// ChangeAttached calls shoal.v1.Control.ChangeAttached.
+func (c *controlClient) ChangeAttached(ctx context.Context, req *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error) {
+	return c.changeAttached.CallUnary(ctx, req)
+}
+
+// OfferAddress calls shoal.v1.Control.OfferAddress.
+func (c *controlClient) OfferAddress(ctx context.Context, req *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error) {
+	return c.offerAddress.CallUnary(ctx, req)
+}
+
 // ControlHandler is an implementation of the shoal.v1.Control service.
 type ControlHandler interface {
 	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
@@ -832,6 +894,12 @@ type ControlHandler interface {
 	// FindImage tells a node which others have an image that it is to run, and permits
 	// it to read the image from them.
 	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
+	// A node's calls for the containers of other programs on it. Workers may make them, too.
+	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
+	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
+	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
+	// OfferAddress names a free address, and another one each time. It allocates nothing.
+	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
 }
 
 // NewControlHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -1081,6 +1149,30 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("FindImage")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlListAttachableHandler := connect.NewUnaryHandler(
+		ControlListAttachableProcedure,
+		svc.ListAttachable,
+		connect.WithSchema(controlMethods.ByName("ListAttachable")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListAttachedHandler := connect.NewUnaryHandler(
+		ControlListAttachedProcedure,
+		svc.ListAttached,
+		connect.WithSchema(controlMethods.ByName("ListAttached")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlChangeAttachedHandler := connect.NewUnaryHandler(
+		ControlChangeAttachedProcedure,
+		svc.ChangeAttached,
+		connect.WithSchema(controlMethods.ByName("ChangeAttached")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlOfferAddressHandler := connect.NewUnaryHandler(
+		ControlOfferAddressProcedure,
+		svc.OfferAddress,
+		connect.WithSchema(controlMethods.ByName("OfferAddress")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/shoal.v1.Control/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ControlCreateNetworkProcedure:
@@ -1163,6 +1255,14 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlCheckEndpointsHandler.ServeHTTP(w, r)
 		case ControlFindImageProcedure:
 			controlFindImageHandler.ServeHTTP(w, r)
+		case ControlListAttachableProcedure:
+			controlListAttachableHandler.ServeHTTP(w, r)
+		case ControlListAttachedProcedure:
+			controlListAttachedHandler.ServeHTTP(w, r)
+		case ControlChangeAttachedProcedure:
+			controlChangeAttachedHandler.ServeHTTP(w, r)
+		case ControlOfferAddressProcedure:
+			controlOfferAddressHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -1330,6 +1430,22 @@ func (UnimplementedControlHandler) CheckEndpoints(context.Context, *connect.Requ
 
 func (UnimplementedControlHandler) FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.FindImage is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListAttachable is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListAttached is not implemented"))
+}
+
+func (UnimplementedControlHandler) ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ChangeAttached is not implemented"))
+}
+
+func (UnimplementedControlHandler) OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.OfferAddress is not implemented"))
 }
 
 // NodeClient is a client for the shoal.v1.Node service.

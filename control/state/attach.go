@@ -1,0 +1,122 @@
+package state
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// This file tells what a node may ask for its attached containers (docs/trust.md). The leader
+// checks it before it proposes a change.
+
+// Attachable returns a network by ref, if a node may attach containers to it.
+func (s *State) Attachable(node, ref string) (spec.Network, error) {
+	w, err := s.network(ref)
+	switch {
+	case err != nil:
+		return spec.Network{}, err
+	case !w.Wired():
+		return spec.Network{}, failf(ErrInvalid, "network %s has no addresses: attach containers to an overlay network", w.Name)
+	case w.Unattachable && s.RoleOf(node) != spec.RoleManager:
+		return spec.Network{}, failf(ErrInvalid, "network %s was created with --attachable=false, and node %s is a worker: run the container on a manager, or use another network", w.Name, s.nodeName(node))
+	}
+	return w.Network, nil
+}
+
+// AttachedTask returns an attached container of a node by its task's whole ID.
+func (s *State) AttachedTask(node, id string) (spec.Task, error) {
+	if t := s.tasks[id]; t != nil && t.Node == node && t.Spec.Owner.Foreign() {
+		return t.Task, nil
+	}
+	return spec.Task{}, &NotFoundError{"attached container on this node", id}
+}
+
+// AttachedTasks returns the attached containers of a node whose owners have the fields that
+// are set in like, and the number of all its attached containers.
+func (s *State) AttachedTasks(node string, like spec.Owner) (found []spec.Task, all int) {
+	n := s.nodes[node]
+	if n == nil {
+		return nil, 0
+	}
+	var out []*task
+	for _, t := range n.tasks {
+		o := t.Spec.Owner
+		if !o.Foreign() {
+			continue
+		}
+		all++
+		if o == (spec.Owner{Kind: cmp.Or(like.Kind, o.Kind), ID: cmp.Or(like.ID, o.ID), Netns: cmp.Or(like.Netns, o.Netns)}) {
+			out = append(out, t)
+		}
+	}
+	return s.sorted(out), all
+}
+
+// FreeAddress returns a free address of a network's subnet, the nearest below last. The address
+// is invalid if the subnet is full.
+func (s *State) FreeAddress(network string, subnet netip.Prefix, last netip.Addr) (netip.Addr, error) {
+	w, err := s.network(network)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	i := slices.Index(w.Subnets, subnet)
+	if i < 0 {
+		return netip.Addr{}, failf(ErrInvalid, "network %s has no subnet %s", w.Name, subnet)
+	}
+	return w.spaces[i].FreeBefore(last), nil
+}
+
+// CheckAttachedName tells why a container on a node can't have a name or an alias on a network
+// (ID). served is set if the name is that of a service which selects the container.
+func (s *State) CheckAttachedName(node, network, name string, t spec.TaskSpec) (served bool, err error) {
+	w := s.networks[network]
+	if w == nil {
+		return false, &NotFoundError{"network", network}
+	}
+	worker := s.RoleOf(node) != spec.RoleManager
+	for _, v := range s.services {
+		if v.removed || !v.On(network) || !v.hasName(network, name) {
+			continue
+		}
+		served = s.selects(v.Spec, node, t)
+		// A manager's containers may share a service's alias, as single tasks do.
+		if served || worker || !hasName(v.AliasesOn(network), name) {
+			return served, failf(ErrExists, "service %s has the name %s on network %s: choose another", v.Spec.Name, name, w.Name)
+		}
+	}
+	if !worker {
+		return false, nil
+	}
+	if strings.Contains(name, ".") {
+		return false, failf(ErrExists, "name %s could hide a host outside of the cluster, so only containers on managers can have it: use a name without dots", name)
+	}
+	for _, o := range s.tasks {
+		if o.answersTo(network, name) {
+			return false, failf(ErrExists, "task %s has the name %s on network %s: choose another", o.Name, name, w.Name)
+		}
+	}
+	return false, nil
+}
+
+// answersTo reports whether a task of Shoal's own has a name on a network.
+func (t *task) answersTo(network, name string) bool {
+	if t.Spec.Owner.Foreign() {
+		return false
+	}
+	i := slices.IndexFunc(t.Attachments, func(a spec.Attachment) bool { return a.Network == network })
+	if i < 0 {
+		return false
+	}
+	return hasName([]string{t.Name, t.ID, t.Spec.Hostname}, name) || hasName(t.Attachments[i].Aliases, name) ||
+		len(name) == len(t.Name) && strings.EqualFold(asHostname.Replace(t.Name), name)
+}
+
+// asHostname makes the default host name of a task's name.
+var asHostname = strings.NewReplacer(".", "-", "_", "-")
+
+func hasName(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
+}
