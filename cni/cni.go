@@ -82,10 +82,13 @@ func (p plugin) with(timeout time.Duration, fn func(context.Context, *call) erro
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		socket := cmp.Or(r.Socket, p.socket)
+		turn := takeTurn(filepath.Join(filepath.Dir(socket), "cni.lock"), timeout)
+		ctx, cancel := context.WithDeadline(context.Background(), turn.since.Add(timeout))
 		defer cancel()
-		c := &call{request: r, api: client.New(cmp.Or(r.Socket, p.socket))}
-		if err = fn(ctx, c); err == nil {
+		err = fn(ctx, &call{request: r, api: client.New(socket)})
+		turn.end(err == nil && ctx.Err() == nil)
+		if err == nil {
 			return nil
 		}
 		var told *types.Error

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -289,12 +291,19 @@ func TestAttachOnFullDisk(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 	s.nothingAttached(30 * time.Second)
-	if err := syscall.Unmount(dir, 0); err != nil {
+	if err := os.Remove(filepath.Join(dir, "fill")); err != nil {
 		t.Fatal(err)
 	}
+	resize := func(size string) {
+		if err := syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT, "size="+size); err != nil {
+			t.Fatal(err)
+		}
+	}
+	resize("64k")
 	if _, err := c.attempt("ADD", conf, 0); err != nil {
 		t.Error(err)
 	}
+	resize("4k") // its record fills the disk
 	c.die()
 	s.nothingAttached(30 * time.Second)
 }
@@ -334,4 +343,35 @@ func TestDowngradeWithContainers(t *testing.T) {
 		t.Error(err)
 	}
 	s.nothingAttached(30 * time.Second)
+}
+
+// TestContainersAtOnce: a worker gets more ADDs at once than it may have calls at the leader, and
+// then as many DELs. SHOAL_AT_ONCE sets their number.
+func TestContainersAtOnce(t *testing.T) {
+	long(t)
+	s := own(t, "cnionce", lab.Options{Nodes: 2, Managers: 1})
+	s.ok("node1", "shoal net create --subnet 10.93.0.0/20 app")
+	conf := s.conf("node2", "app", "{}")
+	n, err := strconv.Atoi(os.Getenv("SHOAL_AT_ONCE"))
+	if err != nil {
+		n = 100
+	}
+	var all []container
+	for i := range n {
+		all = append(all, s.container(strconv.Itoa(i)))
+	}
+	for _, command := range []string{"ADD", "DEL"} {
+		begun, errs := time.Now(), make([]error, n)
+		var wg sync.WaitGroup
+		for i, c := range all {
+			wg.Go(func() { _, errs[i] = c.attempt(command, conf, 0) })
+		}
+		wg.Wait()
+		t.Logf("%d times %s in %s", n, command, time.Since(begun).Round(time.Second))
+		if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+			t.Errorf("%d failed, like %v", len(errs), errs[0])
+		}
+	}
+	s.nothingAttached(time.Minute)
+	s.ok("node1", "shoal net rm app")
 }

@@ -375,3 +375,13 @@ func TestDockerCompose(t *testing.T) {
 	d.must("rm -f %s", strings.Join(strings.Fields(d.must("ps -aq")), " "))
 	s.nothingAttached(30 * time.Second)
 }
+
+// TestDockerFirstPacket: a program's first request works, also on a network that is new on its node.
+func TestDockerFirstPacket(t *testing.T) {
+	long(t)
+	s, d := withEngine(t)
+	s.whoami("far", 1, "--network other --constraint node.name==node1")
+	for range 15 {
+		s.fair("the first request", s.parseLoad(d.must("run --rm --network other tools /load -n 1 -timeout 10s http://far/")), 1)
+	}
+}

@@ -375,12 +375,18 @@ func (r *Runtime) Release(ctx context.Context, id string) error {
 	e.closeDNS()
 	r.keep()
 	if ns := e.Status.Sandbox.Netns; ns != "" {
-		if err := r.leave(ns); err != nil {
+		r.mu.Unlock() // the kernel takes long, and serves many such calls in the same time
+		err := r.leave(ns)
+		r.mu.Lock()
+		if err != nil {
 			return err
 		}
 		e.Status.Sandbox = runtime.Sandbox{}
 	}
-	return r.save(e)
+	if r.save(e) != nil { // a full disk must not keep the addresses
+		return os.RemoveAll(r.path(id))
+	}
+	return nil
 }
 
 // Renew implements runtime.Runtime.
