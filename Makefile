@@ -8,7 +8,7 @@ COUNTS := bin/test-counts
 UNIT := $(shell go list ./... 2>/dev/null | grep -v -e /integration$$)
 VM_TESTS := vip/ipvs integration
 
-.PHONY: ui ebpf test-long test-data test-clients test-kubernetes kind record-swarm vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench demo lab generate fmt clean setup
+.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench demo lab generate fmt clean setup
 
 help: ## show this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -97,6 +97,10 @@ ebpf: ## the program of fastpath/tc from its C source
 
 ui: ## the page of 'shoal ui' from its source in ui/web (needs Node.js)
 	@cd ui/web && npm ci --silent && npm run --silent check && npm run --silent build
+
+ui-pictures: build ## the pictures of docs/ui.md, by the test of the page in Chromium
+	@scripts/setup test ui
+	SHOAL_PICTURES=$(CURDIR)/docs/pictures SHOAL_BIN=$(CURDIR)/bin go test -count 1 -run '^TestPage$$' ./integration
 
 deb: ## bin/package/shoal_VERSION_ARCH.deb: the same bytes whenever it is made
 	@scripts/package deb

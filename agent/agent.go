@@ -34,6 +34,7 @@ import (
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/policy"
+	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -101,6 +102,8 @@ type Config struct {
 	// MetricsAddr is ADDRESS:PORT to serve Prometheus' metrics at, for anybody who
 	// reaches it; empty: they are on the Socket only.
 	MetricsAddr string
+	// Page is the cluster's page.
+	Page PageConfig
 
 	Runtime runtime.Runtime
 	// Images are the node's; nil: it runs programs of its own file system only.
@@ -139,6 +142,10 @@ type Config struct {
 	Tracer trace.Walker
 	// Flows reads the connections that the kernel tracks; nil: it can't be known.
 	Flows flows.Reader
+	// Requests reads the counters of connections; nil: none are counted. RequestsFile keeps
+	// their history for the next agent.
+	Requests     requests.Reader
+	RequestsFile string
 	// Drops reads what the rules of the data path have dropped, for doctor and for
 	// metrics; nil: not known.
 	Drops func(ctx context.Context) ([]overlay.Drop, error)
@@ -201,6 +208,9 @@ func (c Config) Validate() error {
 	}
 	if c.ControlPort == c.GossipPort {
 		return fmt.Errorf("--control-port and --gossip-port are both %d: both are TCP, use different ones", c.ControlPort)
+	}
+	if err := c.validateAddr("--ui-addr", c.Page.Addr, "192.0.2.1:9948"); err != nil {
+		return err
 	}
 	if err := c.validateMetricsAddr(); err != nil {
 		return err
@@ -290,7 +300,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		srv.Close()
 		wg.Wait()
 	}()
-	if err := a.serveMetrics(mctx, &wg); err != nil {
+	if err := errors.Join(a.serveMetrics(mctx, &wg), a.servePage(mctx, &wg)); err != nil {
 		if resume {
 			a.mu.Unlock()
 		}
@@ -1051,5 +1061,5 @@ func straysMessage(names []string) string {
 
 // Doctor looks for what is wrong here.
 func (a *localAPI) Doctor(ctx context.Context, _ *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
-	return connect.NewResponse(a.doctor(ctx)), nil
+	return connect.NewResponse(a.doctor(ctx, true)), nil
 }

@@ -75,8 +75,15 @@ func report(check checkFunc, name string, fs []finding) {
 	}
 }
 
-// doctor reports the health of this node: what it can see for itself.
-func (a *Agent) doctor(ctx context.Context) *shoalv1.DoctorResponse {
+// Examine returns doctor's warnings and problems of this node, for the page of a manager.
+func (a *nodeAPI) Examine(ctx context.Context, _ *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+	checks := slices.DeleteFunc(a.doctor(ctx, false).Checks, func(c *shoalv1.DoctorResponse_Check) bool { return c.Status == "ok" })
+	return connect.NewResponse(&shoalv1.DoctorResponse{Checks: checks}), nil
+}
+
+// doctor reports the health of this node: what it can see for itself. With lists, a manager also
+// checks all objects of the cluster.
+func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse {
 	resp := &shoalv1.DoctorResponse{}
 	check := func(name, status, msg, hint string) {
 		resp.Checks = append(resp.Checks, &shoalv1.DoctorResponse_Check{Name: name, Status: status, Message: msg, Hint: hint})
@@ -130,7 +137,7 @@ func (a *Agent) doctor(ctx context.Context) *shoalv1.DoctorResponse {
 	default:
 		check("version", "ok", fmt.Sprintf("%s, feature level %d", a.cfg.Version, state.Level), "")
 	}
-	objects, unreached, noLeader := m.doctorObjects(ctx)
+	objects, unreached, noLeader := m.doctorObjects(ctx, lists)
 	m.doctorNodes(ctx, noLeader, check)
 	if objects != nil {
 		report(check, "names", nameFindings(objects))

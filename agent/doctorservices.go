@@ -25,9 +25,10 @@ type clusterObjects struct {
 }
 
 // doctorObjects asks the leader for its lists, which only managers get: they are nil on a
-// worker. unreached are the nodes that reported that they don't reach this one over VXLAN.
+// worker, and without lists.
+// unreached are the nodes that reported that they don't reach this one over VXLAN.
 // The error says why no leader responds.
-func (m *member) doctorObjects(ctx context.Context) (o *clusterObjects, unreached []string, noLeader error) {
+func (m *member) doctorObjects(ctx context.Context, lists bool) (o *clusterObjects, unreached []string, noLeader error) {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
 	self, err := m.client.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{m.ident.NodeID}}))
@@ -39,6 +40,9 @@ func (m *member) doctorObjects(ctx context.Context) (o *clusterObjects, unreache
 	}
 	for _, n := range self.Msg.Nodes {
 		unreached = append(unreached, n.Unreached...)
+	}
+	if !lists {
+		return nil, unreached, nil
 	}
 	nodes, err := m.client.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
 	if err != nil {

@@ -74,6 +74,7 @@ type member struct {
 	claims     *claims
 	metrics    *metrics // the agent's; nil: none
 	flows      flowSums
+	requests   requestLog
 	evicted    func(reason string) // told once when the managers no longer know this node
 
 	ctx    context.Context
@@ -265,6 +266,8 @@ func (m *member) start() error {
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
 	m.tasks = &tasks{rt: m.cfg.Runtime, dns: m.dns, instance: m.cfg.Instance, hostAddr: m.ident.dataPath(), search: m.cfg.SearchDomains,
 		log: m.log, plumbing: m, runners: map[string]*runner{}, docker: m.cfg.Docker, dockerSocket: m.cfg.DockerSocket, dockerGroup: m.cfg.SocketGroup}
+	m.tasks.count = m.countTask
+	m.startRequests()
 	m.tasks.begin(m.ctx)
 
 	m.wg.Go(func() {

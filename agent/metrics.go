@@ -112,13 +112,18 @@ func (l metricsLog) Println(v ...any) {
 
 // validateMetricsAddr says what is wrong with a value of --metrics-addr.
 func (c Config) validateMetricsAddr() error {
-	if c.MetricsAddr == "" {
+	return c.validateAddr("--metrics-addr", c.MetricsAddr, "127.0.0.1:9947")
+}
+
+// validateAddr says what is wrong with a flag's address to listen on, which may be empty.
+func (c Config) validateAddr(flag, addr, example string) error {
+	if addr == "" {
 		return nil
 	}
 	bad := func(why string) error {
-		return fmt.Errorf("--metrics-addr %q: %s: want ADDRESS:PORT, like 127.0.0.1:9947", c.MetricsAddr, why)
+		return fmt.Errorf("%s %q: %s: want ADDRESS:PORT, like %s", flag, addr, why, example)
 	}
-	host, port, err := net.SplitHostPort(c.MetricsAddr)
+	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return bad("it has no port, or an invalid address")
 	}
@@ -136,7 +141,7 @@ func (c Config) validateMetricsAddr() error {
 		port int
 	}{{"--control-port", c.ControlPort}, {"--gossip-port", c.GossipPort}} {
 		if int(n) == p.port {
-			return fmt.Errorf("--metrics-addr %q uses the same port as %s: use another", c.MetricsAddr, p.flag)
+			return fmt.Errorf("%s %q uses the same port as %s: use another", flag, addr, p.flag)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ const (
 	maxCheckOutput = 200                    // bytes of a check's output that are shown
 )
 
-const notListening = "not listening: takes no new connections"
+const notListening = spec.NotListening
 
 // fitness is what is known of a program that runs. It is guarded by tasks.mu.
 type fitness struct {

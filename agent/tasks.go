@@ -81,6 +81,7 @@ type tasks struct {
 	search   func() []string
 	log      *slog.Logger
 	plumbing plumbing
+	count    func(spec.Task, time.Time) // reads a task's counters before its namespace is removed; may be nil
 
 	docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
 	dockerSocket string       // of the agent; empty: it has none
@@ -1299,6 +1300,9 @@ func (r *runner) release(ctx context.Context) {
 // takeDown takes the task off the network and removes its sandbox.
 func (r *runner) takeDown(ctx context.Context) {
 	r.set(func() { r.sandbox, r.endpoint = nil, nil })
+	if t, _, ok := r.find(r.id); ok && r.count != nil {
+		r.count(t, time.Now())
+	}
 	for _, stop := range []func(){r.stopDNS, r.stopDocker} {
 		if stop != nil {
 			stop()

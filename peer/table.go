@@ -110,6 +110,8 @@ var Table = map[string]Rule{
 	"/shoal.v1.Node/Stats":        onNode(),
 	"/shoal.v1.Node/Kernel":       onNode(),
 	"/shoal.v1.Node/Trace":        onNode(),
+	"/shoal.v1.Node/Requests":     onNode(),
+	"/shoal.v1.Node/Examine":      onNode(),
 	"/shoal.v1.Node/Flows":        onNode(),
 
 	"/shoal.v1.Local/Info":   {Who: Local, Body: maxBody},

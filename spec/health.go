@@ -96,5 +96,8 @@ const (
 // Healths are the words for a task's health.
 func Healths() []string { return []string{HealthStarting, HealthHealthy, HealthUnhealthy} }
 
+// NotListening begins the message of a running task that has closed its listening sockets.
+const NotListening = "not listening: takes no new connections"
+
 // Unhealthy begins the message of a task whose health check has failed for too long.
 const Unhealthy = HealthUnhealthy + ": "

@@ -10,4 +10,5 @@
 //	        ── POST /api/apply     the change
 //
 // The state of the cluster is read once for all browsers, and only while there are any (feed.go).
+// The same holds for doctor on the nodes (doctor.go).
 package ui

@@ -54,8 +54,8 @@ func newFake(t *testing.T) (*fake, *client.Client) {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle(shoalv1connect.NewControlHandler(f))
-	mux.Handle(shoalv1connect.NewNodeHandler(f))
+	mux.Handle(shoalv1connect.NewControlHandler(f, peer.CompressLarge()))
+	mux.Handle(shoalv1connect.NewNodeHandler(f, peer.CompressLarge()))
 	mux.Handle(shoalv1connect.NewLocalHandler(f))
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)
@@ -106,25 +106,25 @@ func (f *fake) ListNetworks(context.Context, *connect.Request[shoalv1.ListNetwor
 
 func (f *fake) ListServices(_ context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
 	return answer(f, func() *shoalv1.ListServicesResponse {
-		all := copies(f.services)
+		all := slices.Clone(f.services)
 		if refs := req.Msg.Refs; len(refs) > 0 {
 			all = slices.DeleteFunc(all, func(s *shoalv1.Service) bool {
 				return !slices.Contains(refs, s.Id) && !slices.Contains(refs, s.Spec.Name)
 			})
 		}
-		return &shoalv1.ListServicesResponse{Services: all}
+		return &shoalv1.ListServicesResponse{Services: copies(all)}
 	})
 }
 
 func (f *fake) ListTasks(_ context.Context, req *connect.Request[shoalv1.ListTasksRequest]) (*connect.Response[shoalv1.ListTasksResponse], error) {
 	return answer(f, func() *shoalv1.ListTasksResponse {
-		all := copies(f.tasks)
+		all := slices.Clone(f.tasks)
 		if s := req.Msg.Service; s != "" {
 			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return t.Service != s })
 		} else {
 			f.lists++
 		}
-		return &shoalv1.ListTasksResponse{Tasks: all}
+		return &shoalv1.ListTasksResponse{Tasks: copies(all)}
 	})
 }
 

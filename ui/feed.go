@@ -1,9 +1,8 @@
 package ui
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -20,324 +19,207 @@ import (
 const (
 	// gather is how long changes are collected before the changed objects are read.
 	gather = 150 * time.Millisecond
-	// Whole lists are read as often as they cost one part in listShare of the time, within
-	// these limits. Between them, the cluster's events tell which objects to read again.
-	listShare = 20
+	// Whole lists are read every listEvery, plus perObject for each object. Between them, the
+	// cluster's events tell which objects to read again.
 	listEvery = time.Second
-	listLimit = time.Minute
 	listWait  = 30 * time.Second
-	// The same for doctor, which asks other nodes.
-	doctorShare = 10
-	doctorEvery = 4 * time.Second
-	doctorLimit = 2 * time.Minute
-	doctorWait  = 30 * time.Second
-	// maxRead bounds the objects that are read because of events; more wait for the next lists.
-	maxRead = 500
-	// linger is how long the cluster is read on after the last browser has gone.
-	linger = 10 * time.Second
+	// leaderWait is how long the list of nodes may take before the page says that it is out of date.
+	leaderWait = 5 * time.Second
+	maxRead    = 500 // objects in one call
+	maxEvents  = 1000
 )
 
-// Kinds of objects that browsers are told of.
-const (
-	kindNode    = "nodes"
-	kindService = "services"
-	kindTask    = "tasks"
-	kindNetwork = "networks"
-	kindMeta    = "meta" // cluster, problems, managers
-)
-
-type key struct{ kind, id string }
-
-// feed reads the cluster while somebody looks, and tells each browser what changed.
+// feed reads the cluster, and keeps a board up to date.
 type feed struct {
-	c   *client.Client
-	ctx context.Context
-	wg  sync.WaitGroup
+	*board
+	c      *client.Client
+	doctor *examiner
 
-	mu   sync.Mutex
-	rows map[key][]byte // JSON
-	subs map[*subscriber]bool
-	on   bool      // run goes on
-	left time.Time // when the last browser went
+	changedMu sync.Mutex
+	changed   map[key]bool // services by name
 
-	cluster // of run alone
+	// The rest is of run alone.
+	self      map[string]string // this node's name by its ID
+	nodes     []*shoalv1.NodeInfo
+	nodeNames client.Names
+	services  map[string]string          // IDs by name
+	tasksOf   map[string]map[string]bool // by service ID; "": tasks of their own
+	problems  map[string]problem         // by service ID
+	managers  managers
+	listsDue  time.Time
+	nodesDue  time.Time
 }
 
-// cluster is what the feed remembers besides rows.
-type cluster struct {
-	nodes    map[string]string          // names by ID
-	services map[string]string          // IDs by name
-	tasksOf  map[string]map[string]bool // by service ID; "": tasks of their own
-	problems map[key][]problem
-	checks   []*shoalv1.DoctorResponse_Check
-	self     string
-}
-
-// subscriber is a browser. It gets each object as it is when it takes it, so a slow one misses
-// states in between, and nothing piles up.
-type subscriber struct {
-	pending map[key]bool
-	bell    chan struct{}
-}
-
-func newFeed(ctx context.Context, c *client.Client) *feed {
-	return &feed{c: c, ctx: ctx, rows: map[key][]byte{}, subs: map[*subscriber]bool{},
-		cluster: cluster{nodes: map[string]string{}, services: map[string]string{}, tasksOf: map[string]map[string]bool{}, problems: map[key][]problem{}}}
-}
-
-func (f *feed) subscribe() *subscriber {
-	s := &subscriber{pending: map[key]bool{}, bell: make(chan struct{}, 1)}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for k := range f.rows {
-		s.pending[k] = true
-	}
-	s.bell <- struct{}{}
-	f.subs[s] = true
-	if !f.on && f.ctx.Err() == nil {
-		f.on = true
-		f.wg.Go(f.run)
-	}
-	return s
-}
-
-func (f *feed) unsubscribe(s *subscriber) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.subs, s)
-	f.left = time.Now()
-}
-
-// update is what a browser is told: objects as they are now, and the IDs of those that are gone.
-type update struct {
-	Set  map[string]map[string]json.RawMessage `json:"set,omitempty"`
-	Gone map[string][]string                   `json:"gone,omitempty"`
-}
-
-// take returns what changed since the last call; nil: nothing.
-func (f *feed) take(s *subscriber) *update {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(s.pending) == 0 {
-		return nil
-	}
-	u := &update{Set: map[string]map[string]json.RawMessage{}, Gone: map[string][]string{}}
-	for k := range s.pending {
-		row, ok := f.rows[k]
-		if !ok {
-			u.Gone[k.kind] = append(u.Gone[k.kind], k.id)
-			continue
-		}
-		if u.Set[k.kind] == nil {
-			u.Set[k.kind] = map[string]json.RawMessage{}
-		}
-		u.Set[k.kind][k.id] = row
-	}
-	s.pending = map[key]bool{}
-	return u
-}
-
-// put stores a row, or removes it if v is nil, and tells the browsers if that is news.
-func (f *feed) put(k key, v any) {
-	var b []byte
-	if v != nil {
-		b, _ = json.Marshal(v) // plain values
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	was, there := f.rows[k]
-	switch {
-	case v == nil && !there, there && v != nil && bytes.Equal(was, b):
-		return
-	case v == nil:
-		delete(f.rows, k)
-	default:
-		f.rows[k] = b
-	}
-	for s := range f.subs {
-		s.pending[k] = true
-		select {
-		case s.bell <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// idle tells whether nobody has looked for a while; run ends then.
-func (f *feed) idle() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.subs) > 0 || time.Since(f.left) < linger {
-		return false
-	}
-	f.on = false
-	f.rows = map[key][]byte{} // stale for the next one
-	f.cluster = newFeed(f.ctx, f.c).cluster
-	return true
-}
-
-// run reads the cluster until nobody looks.
-func (f *feed) run() {
-	ctx, cancel := context.WithCancel(f.ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	events := make(chan *shoalv1.Event, 1024)
-	wg.Go(func() { f.listen(ctx, events) })
-	found := make(chan *shoalv1.DoctorResponse, 1)
-	examine := make(chan struct{}, 1)
-	wg.Go(func() { f.examine(ctx, examine, found) })
-	var next time.Time // when whole lists are due
-	changed := map[key]bool{}
-	for ctx.Err() == nil {
-		timer := time.NewTimer(min(time.Until(next), time.Second))
-		select {
-		case <-ctx.Done():
-		case <-timer.C:
-		case d := <-found:
-			f.checks = d.Checks
-			f.report()
-		case e := <-events:
-			note(changed, e)
-			for end := time.After(gather); end != nil; {
-				select {
-				case e := <-events:
-					note(changed, e)
-				case <-end:
-					end = nil
-				}
-			}
-		}
-		timer.Stop()
-		if f.idle() {
-			return
-		}
-		began := time.Now()
-		switch {
-		case began.After(next):
-			clear(changed)
-			next = began.Add(listEvery)
-			if err := f.readAll(ctx); err != nil {
-				f.away(err)
-			} else {
-				next = time.Now().Add(min(max(listShare*time.Since(began), listEvery), listLimit))
-			}
-		case len(changed) > 0:
-			if len(changed) > maxRead {
-				next = time.Now() // all at once is cheaper
-				continue
-			}
-			if slices.ContainsFunc(slices.Collect(maps.Keys(changed)), func(k key) bool { return k.kind == kindNode }) {
-				select {
-				case examine <- struct{}{}:
-				default:
-				}
-			}
-			if err := f.readSome(ctx, changed); err != nil {
-				next = time.Now().Add(gather)
-			}
-			clear(changed)
-		}
-	}
-	f.mu.Lock()
-	f.on = false
-	f.mu.Unlock()
-}
-
-// note adds the object that an event is about.
-func note(changed map[key]bool, e *shoalv1.Event) {
-	switch {
-	case e.Type == "task" && e.Attributes["service"] != "":
-		changed[key{kindService, e.Attributes["service"]}] = true
-	case e.Type == "task":
-		changed[key{kindTask, e.Id}] = true
-	case e.Type == "service":
-		changed[key{kindService, e.Name}] = true
-	case e.Type == "node":
-		changed[key{kindNode, e.Id}] = true
-	case e.Type == "network":
-		changed[key{kindNetwork, e.Id}] = true
-	}
-}
-
-// listen passes on the cluster's events until ctx ends.
-func (f *feed) listen(ctx context.Context, out chan<- *shoalv1.Event) {
-	for ctx.Err() == nil {
-		if stream, err := f.c.Control.Events(ctx, connect.NewRequest(&shoalv1.EventsRequest{})); err == nil {
-			for stream.Receive() {
-				select {
-				case out <- stream.Msg():
-				case <-ctx.Done():
-				}
-			}
-			_ = stream.Close()
-		}
-		sleep.For(ctx, time.Second) // another leader is about to come; the lists go on
-	}
-}
-
-// examine runs doctor again and again, and sooner after now.
-func (f *feed) examine(ctx context.Context, now <-chan struct{}, out chan<- *shoalv1.DoctorResponse) {
-	for ctx.Err() == nil {
-		began := time.Now()
-		dctx, cancel := context.WithTimeout(ctx, doctorWait)
-		resp, err := f.c.Local.Doctor(dctx, connect.NewRequest(&shoalv1.DoctorRequest{}))
-		cancel()
-		if err == nil {
-			select {
-			case out <- resp.Msg:
-			case <-ctx.Done():
-				return
-			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-now:
-			sleep.For(ctx, time.Second)
-		case <-time.After(min(max(doctorShare*time.Since(began), doctorEvery), doctorLimit)):
-		}
-	}
-}
-
-// managers says how the page's view of the cluster is.
+// managers says whether the page is up to date.
 type managers struct {
 	Error string `json:"error,omitempty"` // why the managers can't be asked
-	Since int64  `json:"since,omitempty"` // when they could be asked last
+	Since int64  `json:"since,omitempty"`
 }
 
-// away notes that the lists can't be read.
-func (f *feed) away(err error) {
-	if f.ctx.Err() != nil {
-		return
-	}
-	f.mu.Lock()
-	var was managers
-	_ = json.Unmarshal(f.rows[key{kindMeta, "managers"}], &was)
-	f.mu.Unlock()
-	if was.Since == 0 {
-		was.Since = time.Now().UnixMilli()
-	}
-	f.put(key{kindMeta, "managers"}, managers{Error: short(client.Message(f.c.Explain(err))), Since: was.Since})
-	f.report()
+func newFeed(c *client.Client) *feed {
+	return &feed{board: newBoard(), c: c, doctor: &examiner{c: c}, changed: map[key]bool{},
+		services: map[string]string{}, tasksOf: map[string]map[string]bool{}, problems: map[string]problem{}}
 }
 
-// readAll reads the lists.
-func (f *feed) readAll(ctx context.Context) error {
+// run reads the cluster until ctx ends.
+func (f *feed) run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { f.listen(ctx) })
+	wg.Go(func() { f.doctor.run(ctx) })
+	for wait := time.Duration(0); sleep.For(ctx, wait); {
+		if err := f.read(ctx); err != nil {
+			if f.managers.Since == 0 {
+				f.managers.Since = time.Now().UnixMilli()
+			}
+			f.managers.Error = short(client.Message(f.c.Explain(err)))
+			f.nodes, f.listsDue, wait = nil, time.Time{}, listEvery
+			f.doctor.admit(f.self)
+		} else {
+			f.managers, wait = managers{}, gather
+		}
+		began := time.Now()
+		f.report()
+		wait += min(10*time.Since(began), 2*time.Second) // thousands of findings take time to join
+	}
+}
+
+// eventRow is something that happened.
+type eventRow struct {
+	At         int64             `json:"at"`
+	Order      int               `json:"order"`
+	Type       string            `json:"type"`
+	Action     string            `json:"action"`
+	Name       string            `json:"name"`
+	Attributes map[string]string `json:"attributes,omitempty"`
+}
+
+// listen puts the cluster's events on the board, and notes what they changed, until ctx ends.
+func (f *feed) listen(ctx context.Context) {
+	since, n := time.Now().Add(-time.Hour).UnixMilli(), 0
+	for wait := time.Duration(0); sleep.For(ctx, wait); wait = time.Second {
+		stream, err := f.c.Control.Events(ctx, connect.NewRequest(&shoalv1.EventsRequest{SinceMs: since}))
+		if err != nil {
+			continue // another leader is about to come
+		}
+		for ; stream.Receive(); n++ {
+			e := stream.Msg()
+			f.note(e)
+			for k, v := range e.Attributes {
+				e.Attributes[k] = short(v)
+			}
+			f.put(key{kindEvent, fmt.Sprint(n % maxEvents)}, eventRow{e.AtMs, n, e.Type, e.Action, e.Name, e.Attributes})
+			since = e.AtMs + 1
+		}
+		_ = stream.Close()
+	}
+}
+
+// note marks the object that an event is about as changed.
+func (f *feed) note(e *shoalv1.Event) {
+	f.changedMu.Lock()
+	defer f.changedMu.Unlock()
+	switch {
+	case e.Type == "task" && e.Attributes["service"] != "":
+		f.changed[key{kindService, e.Attributes["service"]}] = true
+	case e.Type == "task":
+		f.changed[key{kindTask, e.Id}] = true
+	case e.Type == "service":
+		f.changed[key{kindService, e.Name}] = true
+	case e.Type == "node":
+		f.changed[key{kind: kindNode}] = true
+	case e.Type == "network":
+		f.changed[key{kind: kindNetwork}] = true
+	}
+}
+
+// takeChanged returns up to maxRead changed objects, by kind.
+func (f *feed) takeChanged() map[string][]string {
+	f.changedMu.Lock()
+	defer f.changedMu.Unlock()
+	out, n := map[string][]string{}, 0
+	for k := range f.changed {
+		if n++; n > maxRead {
+			break
+		}
+		out[k.kind] = append(out[k.kind], k.id)
+		delete(f.changed, k)
+	}
+	return out
+}
+
+// read reads what has changed or is due.
+func (f *feed) read(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
-	info, err := f.c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	changed, all := f.takeChanged(), time.Now().After(f.listsDue)
+	if all || changed[kindNode] != nil || time.Now().After(f.nodesDue) {
+		if err := f.readNodes(ctx); err != nil {
+			return err
+		}
+	}
+	if all || changed[kindNetwork] != nil {
+		if err := f.readNetworks(ctx); err != nil {
+			return err
+		}
+	}
+	if all {
+		return f.readServices(ctx)
+	}
+	return f.readChanged(ctx, changed[kindService], changed[kindTask])
+}
+
+func (f *feed) readNodes(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	if f.self == nil {
+		info, err := f.c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+		if err != nil {
+			return err
+		}
+		self := info.Msg.GetNode()
+		f.self = map[string]string{self.GetId(): self.GetName()}
+		f.doctor.admit(f.self)
+		f.put(key{kindMeta, "cluster"}, map[string]string{"node": self.GetName()})
+	}
+	nodes, names, err := f.c.Nodes(ctx)
+	if connect.CodeOf(err) == connect.CodeDeadlineExceeded {
+		return fmt.Errorf("no leader responded within %s", leaderWait)
+	}
 	if err != nil {
 		return err
 	}
-	f.self = info.Msg.GetNode().GetName()
-	f.put(key{kindMeta, "cluster"}, map[string]string{"id": info.Msg.Cluster, "node": f.self, "version": info.Msg.Version, "role": info.Msg.GetNode().GetRole()})
-	nets, _, err := f.c.Networks(ctx)
+	ready := map[string]string{}
+	for _, n := range nodes {
+		f.put(key{kindNode, n.Id}, toNode(n))
+		if n.Status == spec.NodeReady {
+			ready[n.Id] = n.Name
+		}
+	}
+	f.sweep(kindNode, names)
+	f.doctor.admit(ready)
+	f.nodes, f.nodeNames, f.nodesDue = nodes, names, dueAfter(len(nodes))
+	return nil
+}
+
+func dueAfter(objects int) time.Time {
+	return time.Now().Add(listEvery + time.Duration(objects)*perObject)
+}
+
+func (f *feed) readNetworks(ctx context.Context) error {
+	networks, names, err := f.c.Networks(ctx)
 	if err != nil {
 		return err
 	}
-	if err := f.readNodes(ctx); err != nil {
-		return err
+	for _, n := range networks {
+		f.put(key{kindNetwork, n.Id}, toNetwork(n))
 	}
+	f.sweep(kindNetwork, names)
+	return nil
+}
+
+// readServices reads all services and tasks.
+func (f *feed) readServices(ctx context.Context) error {
 	services, err := f.c.Services(ctx)
 	if err != nil {
 		return err
@@ -346,216 +228,89 @@ func (f *feed) readAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	there := map[string]bool{}
-	for _, n := range nets {
-		there[n.Id] = true
-		f.put(key{kindNetwork, n.Id}, toNetwork(n))
+	f.replace(slices.Collect(maps.Keys(f.services)), slices.Collect(maps.Keys(f.tasksOf[""])), services, tasks)
+	f.listsDue = dueAfter(len(services) + len(tasks))
+	return nil
+}
+
+// readChanged reads some services and tasks with the watch of the commands that wait for a change.
+func (f *feed) readChanged(ctx context.Context, services, tasks []string) error {
+	if len(services)+len(tasks) == 0 {
+		return nil
 	}
-	f.sweep(kindNetwork, there)
+	w := f.c.Watch(&shoalv1.WatchRequest{Services: services, Tasks: tasks})
+	defer w.Close()
+	now, err := w.Next(ctx)
+	if err != nil {
+		f.listsDue = time.Time{} // the lists tell whether the managers are the reason
+		return nil
+	}
+	f.replace(services, tasks, now.Services, now.Tasks)
+	return nil
+}
+
+// replace puts services and tasks in the place of the services with oldNames, and of oldTasks,
+// which are IDs of tasks without a service.
+func (f *feed) replace(oldNames, oldTasks []string, services []*shoalv1.Service, tasks []*shoalv1.Task) {
 	of := map[string][]*shoalv1.Task{}
 	for _, t := range tasks {
 		of[t.Service] = append(of[t.Service], t)
 	}
-	there, names := map[string]bool{}, map[string]string{}
+	gone := map[string]bool{}
+	for _, name := range oldNames {
+		if id, ok := f.services[name]; ok {
+			gone[id] = true
+			delete(f.services, name)
+		}
+	}
 	for _, s := range services {
-		there[s.Id], names[s.GetSpec().GetName()] = true, s.Id
-		f.service(s, of[s.Id])
+		delete(gone, s.Id)
+		delete(f.problems, s.Id)
+		f.services[s.GetSpec().GetName()] = s.Id
+		row := toService(s)
+		if p := serviceProblem(s, of[s.Id], f.nodeNames, time.Now()); p != nil {
+			f.problems[s.Id], row.Problem = *p, p
+		}
+		f.put(key{kindService, s.Id}, row)
+		f.replaceTasks(s.Id, slices.Collect(maps.Keys(f.tasksOf[s.Id])), toTasks(of[s.Id], int(s.Running) < row.Want))
 	}
-	for _, id := range f.sweep(kindService, there) {
-		f.forget(id)
+	for id := range gone {
+		f.put(key{kindService, id}, nil)
+		f.replaceTasks(id, slices.Collect(maps.Keys(f.tasksOf[id])), nil)
+		delete(f.tasksOf, id)
+		delete(f.problems, id)
 	}
-	f.cluster.services = names
 	own := map[string]taskRow{}
 	for _, t := range of[""] {
-		maps.Copy(own, toTasks([]*shoalv1.Task{t}))
+		maps.Copy(own, toTasks([]*shoalv1.Task{t}, true))
 	}
-	f.tasks("", own)
-	f.put(key{kindMeta, "managers"}, managers{})
-	f.report()
-	return nil
+	f.replaceTasks("", oldTasks, own)
 }
 
-func (f *feed) readNodes(ctx context.Context) error {
-	nodes, names, err := f.c.Nodes(ctx)
-	if err != nil {
-		return err
+func (f *feed) replaceTasks(service string, old []string, rows map[string]taskRow) {
+	if f.tasksOf[service] == nil {
+		f.tasksOf[service] = map[string]bool{}
 	}
-	there := map[string]bool{}
-	f.nodes = names
-	for _, n := range nodes {
-		there[n.Id] = true
-		f.put(key{kindNode, n.Id}, toNode(n))
-		f.trouble(key{kindNode, n.Id}, nodeProblems(n))
+	for id, row := range rows {
+		f.tasksOf[service][id] = true
+		f.put(key{kindTask, id}, row)
 	}
-	for _, id := range f.sweep(kindNode, there) {
-		f.trouble(key{kindNode, id}, nil)
-	}
-	return nil
-}
-
-// readSome reads what changed, as commands do that wait for a change.
-func (f *feed) readSome(ctx context.Context, changed map[key]bool) error {
-	ctx, cancel := context.WithTimeout(ctx, listWait)
-	defer cancel()
-	req := &shoalv1.WatchRequest{}
-	nodes, nets := false, false
-	for k := range changed {
-		switch k.kind {
-		case kindService:
-			req.Services = append(req.Services, k.id)
-		case kindTask:
-			req.Tasks = append(req.Tasks, k.id)
-		case kindNode:
-			nodes = true
-		case kindNetwork:
-			nets = true
-		}
-	}
-	if nodes {
-		if err := f.readNodes(ctx); err != nil {
-			return err
-		}
-	}
-	if nets {
-		all, _, err := f.c.Networks(ctx)
-		if err != nil {
-			return err
-		}
-		there := map[string]bool{}
-		for _, n := range all {
-			there[n.Id] = true
-			f.put(key{kindNetwork, n.Id}, toNetwork(n))
-		}
-		f.sweep(kindNetwork, there)
-	}
-	if len(req.Services)+len(req.Tasks) > 0 {
-		w := f.c.Watch(req)
-		now, err := w.Next(ctx)
-		w.Close()
-		if err != nil {
-			return err
-		}
-		of := map[string][]*shoalv1.Task{}
-		for _, t := range now.Tasks {
-			of[t.Service] = append(of[t.Service], t)
-		}
-		there := map[string]bool{}
-		for _, s := range now.Services {
-			there[s.GetSpec().GetName()] = true
-			f.cluster.services[s.GetSpec().GetName()] = s.Id
-			f.service(s, of[s.Id])
-		}
-		for _, name := range req.Services {
-			if id := f.cluster.services[name]; id != "" && !there[name] {
-				delete(f.cluster.services, name)
-				f.put(key{kindService, id}, nil)
-				f.forget(id)
-			}
-		}
-		own := map[string]taskRow{}
-		for _, t := range of[""] {
-			maps.Copy(own, toTasks([]*shoalv1.Task{t}))
-		}
-		for _, id := range req.Tasks {
-			row, ok := own[id]
-			if !ok {
-				f.put(key{kindTask, id}, nil)
-				delete(f.tasksOf[""], id)
-				continue
-			}
-			f.put(key{kindTask, id}, row)
-			if f.tasksOf[""] == nil {
-				f.tasksOf[""] = map[string]bool{}
-			}
-			f.tasksOf[""][id] = true
-		}
-	}
-	f.report()
-	return nil
-}
-
-// service takes over a service and all of its tasks.
-func (f *feed) service(s *shoalv1.Service, tasks []*shoalv1.Task) {
-	f.put(key{kindService, s.Id}, toService(s))
-	f.tasks(s.Id, toTasks(tasks))
-	f.trouble(key{kindService, s.Id}, serviceProblems(s, tasks, client.Names(f.nodes).Of, time.Now()))
-}
-
-func (f *feed) forget(service string) {
-	f.tasks(service, nil)
-	f.trouble(key{kindService, service}, nil)
-}
-
-// tasks takes over the tasks of a service, "": those of none.
-func (f *feed) tasks(service string, rows map[string]taskRow) {
-	there := map[string]bool{}
-	for id, r := range rows {
-		there[id] = true
-		f.put(key{kindTask, id}, r)
-	}
-	for id := range f.tasksOf[service] {
-		if !there[id] {
+	for _, id := range old {
+		if _, stays := rows[id]; !stays {
+			delete(f.tasksOf[service], id)
 			f.put(key{kindTask, id}, nil)
 		}
 	}
-	if f.tasksOf[service] = there; len(there) == 0 {
-		delete(f.tasksOf, service)
-	}
 }
 
-// sweep removes the objects of a kind that are no more, and returns their IDs.
-func (f *feed) sweep(kind string, there map[string]bool) []string {
-	var gone []string
-	f.mu.Lock()
-	for k := range f.rows {
-		if k.kind == kind && !there[k.id] {
-			gone = append(gone, k.id)
-		}
-	}
-	f.mu.Unlock()
-	for _, id := range gone {
-		f.put(key{kind, id}, nil)
-	}
-	return gone
-}
-
-func (f *feed) trouble(k key, ps []problem) {
-	if len(ps) == 0 {
-		delete(f.problems, k)
-		return
-	}
-	f.problems[k] = ps
-}
-
-// maxProblems bounds what browsers are told: nobody reads more, and they all have few causes.
-const maxProblems = 200
-
-// report tells what is wrong, of all that was read.
+// report puts what is wrong on the board. The row managers comes last: with it, a browser has all.
 func (f *feed) report() {
-	var all []problem
-	var down []string
-	at := map[string]int{}
-	for k, ps := range f.problems {
-		if k.kind == kindNode && ps[0].Level == levelError {
-			name := f.nodes[k.id]
-			down = append(down, name)
-			at[name] = len(all)
-		}
-		all = append(all, ps...)
+	found, examined := f.doctor.findings()
+	all := slices.AppendSeq(nodeProblems(f.nodes, found), maps.Values(f.problems))
+	if f.managers.Error != "" && !slices.ContainsFunc(all, func(p problem) bool { return p.rank == rankManagers && p.Level == levelError }) {
+		all = append(all, problem{Level: levelError, Title: "The managers don't respond", Text: sentence(f.managers.Error), Hint: "run 'shoal doctor' on a manager", rank: rankManagers})
 	}
-	slices.Sort(down)
-	found, also := doctorProblems(f.checks, f.self, down)
-	for name, texts := range also {
-		for _, t := range texts {
-			_, effect := headline(t)
-			if p := &all[at[name]]; p.Text == "" || p.Text == spec.NodeDown {
-				p.Text = effect
-			} else {
-				p.Text += "; " + effect
-			}
-		}
-	}
-	all = sorted(append(all, found...))
-	total := len(all)
-	f.put(key{kindMeta, "problems"}, map[string]any{"total": total, "examined": f.checks != nil, "list": append([]problem{}, all[:min(total, maxProblems)]...)})
+	f.put(key{kindMeta, "problems"}, newVerdict(all))
+	f.put(key{kindMeta, "examined"}, examined)
+	f.put(key{kindMeta, "managers"}, f.managers)
 }

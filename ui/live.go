@@ -2,11 +2,14 @@ package ui
 
 import (
 	"compress/gzip"
+	"context"
 	"encoding/json"
 	"io"
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // events writes server-sent events.
@@ -31,7 +34,7 @@ func newEvents(w http.ResponseWriter, r *http.Request) *events {
 	e := &events{w: w, rc: http.NewResponseController(w), to: w}
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
-		e.zip = gzip.NewWriter(w)
+		e.zip, _ = gzip.NewWriterLevel(w, gzip.BestSpeed) // a valid level
 		e.to = e.zip
 	}
 	return e
@@ -59,38 +62,74 @@ func (e *events) send(v any) error {
 	return err
 }
 
-// live streams the state of the cluster: all of it at first, then what changed.
-func (s *Server) live(w http.ResponseWriter, r *http.Request, _ *session) error {
-	done := s.stream()
-	if done == nil {
-		fail(w, http.StatusServiceUnavailable, "too many browsers look at this page")
-		return nil
-	}
-	defer done()
-	sub := s.feed.subscribe()
-	defer s.feed.unsubscribe(sub)
+// pump sends what take returns at an interval, and signs of life. It ends when the browser leaves,
+// its session ends, or over is closed.
+func (s *Server) pump(w http.ResponseWriter, r *http.Request, every time.Duration, over <-chan struct{}, take func() (any, bool)) {
 	out := newEvents(w, r)
-	tick := time.NewTicker(alive)
-	defer tick.Stop()
-	for {
-		var err error
+	news, life := time.NewTicker(every), time.NewTicker(alive)
+	defer news.Stop()
+	defer life.Stop()
+	for err, more := out.send(nil), true; err == nil && more; {
 		select {
 		case <-r.Context().Done():
-			return nil
+			return
 		case <-s.ctx.Done():
-			return nil
-		case <-tick.C:
+			return
+		case <-life.C:
 			if s.sessions.of(r) == nil {
-				return nil // its token was replaced
+				return
 			}
 			err = out.send(nil)
-		case <-sub.bell:
-			if u := s.feed.take(sub); u != nil {
-				err = out.send(u)
-			}
+			continue
+		case <-over:
+			more = false
+		case <-news.C:
 		}
-		if err != nil {
-			return nil // the browser has gone
+		if v, ok := take(); ok {
+			err = out.send(v)
 		}
+	}
+}
+
+// live streams the state of the cluster: all of it at first, then what changed.
+func (s *Server) live(w http.ResponseWriter, r *http.Request, _ *session) error {
+	f, sub := s.subscribe()
+	defer f.unsubscribe(sub)
+	s.pump(w, r, gather, nil, func() (any, bool) {
+		u := f.take(sub)
+		return u, u != nil
+	})
+	return nil
+}
+
+// linger is how long the cluster is still read after the last browser has gone.
+const linger = 30 * time.Second
+
+// subscribe adds a browser to the feed, which it starts for the first one.
+func (s *Server) subscribe() (*feed, *subscriber) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.feed == nil {
+		f := newFeed(s.cfg.Client)
+		if s.feed = f; s.ctx.Err() == nil {
+			s.wg.Go(func() { s.runWhileWatched(f) })
+		}
+	}
+	return s.feed, s.feed.subscribe()
+}
+
+func (s *Server) runWhileWatched(f *feed) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	s.wg.Go(func() { f.run(ctx) })
+	for last := time.Now(); sleep.For(ctx, time.Second); {
+		s.mu.Lock()
+		if f.watched() {
+			last = time.Now()
+		} else if time.Since(last) > linger {
+			s.feed = nil
+			cancel()
+		}
+		s.mu.Unlock()
 	}
 }

@@ -2,10 +2,12 @@ package ui
 
 import (
 	"cmp"
-	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	shellquote "github.com/kballard/go-shellquote"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
@@ -15,31 +17,39 @@ import (
 // nodeRow, serviceRow, taskRow and networkRow are what the page knows of all objects. A cluster can
 // have tens of thousands, so they have no more than lists show.
 type nodeRow struct {
-	Name         string   `json:"name"`
-	Role         string   `json:"role"`
-	Leader       bool     `json:"leader,omitempty"`
-	Status       string   `json:"status"`
-	Availability string   `json:"availability"`
-	Message      string   `json:"message,omitempty"`
-	Addr         string   `json:"addr,omitempty"`
-	CPUs         float64  `json:"cpus,omitempty"`
-	Memory       int64    `json:"memory,omitempty"`
-	Build        string   `json:"build,omitempty"`
-	Unreached    []string `json:"unreached,omitempty"`
+	Name         string  `json:"name"`
+	Role         string  `json:"role"`
+	Leader       bool    `json:"leader,omitempty"`
+	Status       string  `json:"status"`
+	Availability string  `json:"availability"`
+	Message      string  `json:"message,omitempty"`
+	Addr         string  `json:"addr,omitempty"`
+	CPUs         float64 `json:"cpus,omitempty"`
+	Memory       int64   `json:"memory,omitempty"`
+	Build        string  `json:"build,omitempty"`
 }
 
 type serviceRow struct {
-	Name     string   `json:"name"`
-	Mode     string   `json:"mode"`
-	Want     int      `json:"want"`
-	Running  int      `json:"running"`
-	Stale    int      `json:"stale,omitempty"`    // to be replaced by an update
-	Done     int      `json:"done,omitempty"`     // of a job
-	Image    string   `json:"image,omitempty"`    // or the program
-	Ports    []string `json:"ports,omitempty"`    // published
-	Networks []string `json:"networks,omitempty"` // IDs
-	Update   string   `json:"update,omitempty"`   // state
-	Version  uint64   `json:"version"`
+	Name     string     `json:"name"`
+	Mode     string     `json:"mode"`
+	Want     int        `json:"want"`
+	Running  int        `json:"running"`
+	Stale    int        `json:"stale,omitempty"`    // to be replaced by an update
+	Done     int        `json:"done,omitempty"`     // of a job
+	Image    string     `json:"image,omitempty"`    // or the program
+	Ports    []string   `json:"ports,omitempty"`    // published
+	Networks []string   `json:"networks,omitempty"` // IDs
+	Update   *updateRow `json:"update,omitempty"`
+	Problem  *problem   `json:"problem,omitempty"`
+	Guarded  bool       `json:"guarded,omitempty"` // it has rules about who may connect
+	Version  uint64     `json:"version"`
+}
+
+// updateRow is a service's last update or rollback.
+type updateRow struct {
+	State   string `json:"state"`
+	Message string `json:"message,omitempty"`
+	At      int64  `json:"at"` // its end, or else its start
 }
 
 type taskRow struct {
@@ -53,6 +63,7 @@ type taskRow struct {
 	At      int64    `json:"at,omitempty"`
 	Health  string   `json:"health,omitempty"`
 	Paused  bool     `json:"paused,omitempty"`
+	Deaf    bool     `json:"deaf,omitempty"`   // it has stopped listening
 	Failed  *failure `json:"failed,omitempty"` // what ran in its place before
 }
 
@@ -72,6 +83,7 @@ type networkRow struct {
 	Internal  bool     `json:"internal,omitempty"`
 	Encrypted bool     `json:"encrypted,omitempty"`
 	Deny      bool     `json:"deny,omitempty"`
+	Isolated  bool     `json:"isolated,omitempty"` // its tasks don't reach each other
 }
 
 // maxText bounds what a list shows of a message of a program or registry.
@@ -87,13 +99,16 @@ func short(s string) string {
 
 func toNode(n *shoalv1.NodeInfo) nodeRow {
 	return nodeRow{Name: n.Name, Role: n.Role, Leader: n.Leader, Status: n.Status, Availability: n.Availability, Message: short(n.Message), Addr: n.Addr,
-		CPUs: float64(n.NanoCpus) / 1e9, Memory: n.Memory, Build: n.Build, Unreached: n.Unreached}
+		CPUs: float64(n.NanoCpus) / 1e9, Memory: n.Memory, Build: n.Build}
 }
 
 func toService(s *shoalv1.Service) serviceRow {
 	sp := s.GetSpec()
 	r := serviceRow{Name: sp.GetName(), Mode: cmp.Or(sp.GetMode(), spec.ModeReplicated), Want: client.Desired(s), Running: int(s.Running), Stale: int(s.Stale),
-		Image: program(sp.GetTask()), Update: s.GetUpdateStatus().GetState(), Version: s.Version}
+		Image: program(sp.GetTask()), Guarded: len(sp.GetAllowFrom())+len(sp.GetAllowTo()) > 0, Version: s.Version}
+	if u := s.UpdateStatus; u != nil {
+		r.Update = &updateRow{u.State, short(u.Message), cmp.Or(u.CompletedAtMs, u.StartedAtMs)}
+	}
 	if (spec.ServiceSpec{Mode: sp.GetMode()}).Job() {
 		r.Want, r.Done = int(s.ToComplete), int(s.Completed)
 	}
@@ -112,12 +127,11 @@ func program(t *shoalv1.TaskSpec) string {
 		name, _, _ := strings.Cut(i, "@")
 		return name
 	}
-	return short(strings.Join(t.GetCommand(), " "))
+	return short(shellquote.Join(t.GetCommand()...))
 }
 
 func portText(p *shoalv1.Port) string {
-	b, _ := json.Marshal([]uint32{p.Published, p.Target})
-	out := strings.Replace(strings.Trim(string(b), "[]"), ",", " → ", 1)
+	out := fmt.Sprintf("%d → %d", p.Published, p.Target)
 	if p.Protocol != spec.TCP {
 		out += "/" + p.Protocol
 	}
@@ -125,7 +139,8 @@ func portText(p *shoalv1.Port) string {
 }
 
 func toNetwork(n *shoalv1.Network) networkRow {
-	return networkRow{Name: n.Name, Driver: n.Driver, Subnets: n.Subnets, Internal: n.Internal, Encrypted: n.Encrypted, Deny: n.Policy == "deny"}
+	return networkRow{Name: n.Name, Driver: n.Driver, Subnets: n.Subnets, Internal: n.Internal, Encrypted: n.Encrypted, Deny: n.Policy == "deny",
+		Isolated: !spec.Network{Options: n.Options}.ICC()}
 }
 
 // failedStates are the ends of a task that nobody asked for.
@@ -153,8 +168,8 @@ func placeOf(t *shoalv1.Task) place {
 }
 
 // toTasks returns the tasks of one service that live, with what failed in their places before
-// them, and the last one of each place where none lives.
-func toTasks(tasks []*shoalv1.Task) map[string]taskRow {
+// them. If the service is lacking replicas, it adds the last task of each place where none lives.
+func toTasks(tasks []*shoalv1.Task, lacking bool) map[string]taskRow {
 	out := map[string]taskRow{}
 	live, last, failures := map[place]bool{}, map[place]*shoalv1.Task{}, map[place]*failure{}
 	tasks = slices.Clone(tasks)
@@ -176,7 +191,8 @@ func toTasks(tasks []*shoalv1.Task) map[string]taskRow {
 	}
 	row := func(t *shoalv1.Task) taskRow {
 		st := t.GetStatus()
-		r := taskRow{Name: shortName(t), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(st.GetMessage()), At: cmp.Or(st.GetAtMs(), t.CreatedMs), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
+		r := taskRow{Name: shortName(t), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(st.GetMessage()), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
+			Deaf: deaf(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired
 		}
@@ -189,7 +205,7 @@ func toTasks(tasks []*shoalv1.Task) map[string]taskRow {
 	}
 	for _, p := range slices.Collect(maps.Keys(last)) {
 		// What scale took away, or an update replaced, is of no interest.
-		if t := last[p]; !live[p] && t.Desired == spec.DesiredRunning {
+		if t := last[p]; lacking && !live[p] && t.Desired == spec.DesiredRunning {
 			out[t.Id] = row(t)
 		}
 	}

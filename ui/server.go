@@ -16,6 +16,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -35,9 +36,10 @@ var dist embed.FS
 // Config is what a Server needs.
 type Config struct {
 	Client *client.Client
-	// Hosts are the names by which browsers reach the page, besides addresses and localhost. Others
-	// are rejected: a page elsewhere could give its own name this server's address.
+	// Hosts are the names by which browsers reach the page, besides addresses and localhost. Without
+	// TLS, others are rejected: a page elsewhere could give its own name this server's address.
 	Hosts []string
+	TLS   TLS
 	Log   *slog.Logger // nil: none
 }
 
@@ -45,11 +47,18 @@ type Config struct {
 type Server struct {
 	cfg      Config
 	sessions *sessions
-	feed     *feed
 	mux      *http.ServeMux
 	streams  chan struct{}
 	ctx      context.Context
 	stop     context.CancelFunc
+	wg       sync.WaitGroup
+
+	hours   shared[*lastHour]
+	kernels shared[*kernels]
+	flows   shared[*traffic]
+
+	mu   sync.Mutex
+	feed *feed // nil: nobody looks
 }
 
 // New returns a Server. It asks the cluster nothing until somebody looks.
@@ -59,8 +68,14 @@ func New(cfg Config) *Server {
 	}
 	s := &Server{cfg: cfg, streams: make(chan struct{}, maxStreams), mux: http.NewServeMux()}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.feed = newFeed(s.ctx, cfg.Client)
-	s.sessions = newSessions(func(ctx context.Context, scope Scope) (string, error) { return Token(ctx, cfg.Client, scope) })
+	s.sessions = newSessions(func(ctx context.Context, scope Scope) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, nodeWait)
+		defer cancel()
+		if err := CheckManager(ctx, cfg.Client); err != nil {
+			return "", err
+		}
+		return Token(ctx, cfg.Client, scope)
+	})
 	s.mux.HandleFunc("/", s.static)
 	s.mux.HandleFunc("POST /api/session", s.signIn)
 	s.mux.HandleFunc("GET /api/session", s.signed(func(w http.ResponseWriter, _ *http.Request, ses *session) error {
@@ -71,13 +86,14 @@ func New(cfg Config) *Server {
 		http.SetCookie(w, cookie(r, "", -1))
 		return reply(w, struct{}{})
 	}))
-	s.mux.HandleFunc("GET /api/live", s.signed(s.live))
+	s.mux.HandleFunc("GET /api/live", s.stream(s.live))
 	s.mux.HandleFunc("GET /api/services/{id}", s.signed(s.service))
-	s.mux.HandleFunc("GET /api/services/{id}/logs", s.signed(s.logs))
-	s.mux.HandleFunc("GET /api/events", s.signed(s.happened))
+	s.mux.HandleFunc("GET /api/services/{id}/logs", s.stream(s.logs))
+	s.mux.HandleFunc("GET /api/services/{id}/backends", s.signed(s.backends))
+	s.mux.HandleFunc("GET /api/services/{id}/requests", s.signed(s.requests))
 	s.mux.HandleFunc("GET /api/traffic", s.signed(s.traffic))
 	s.mux.HandleFunc("GET /api/trace", s.signed(s.trace))
-	s.mux.HandleFunc("POST /api/plan", s.signed(func(w http.ResponseWriter, r *http.Request, _ *session) error { return s.plan(w, r) }))
+	s.mux.HandleFunc("POST /api/plan", s.full(s.plan))
 	s.mux.HandleFunc("POST /api/apply", s.full(s.apply))
 	s.mux.HandleFunc("/api/", func(w http.ResponseWriter, _ *http.Request) {
 		fail(w, http.StatusNotFound, "no such call: the page and the agent may be of different versions: load the page again")
@@ -87,8 +103,10 @@ func New(cfg Config) *Server {
 
 // Close ends all streams, and what reads the cluster.
 func (s *Server) Close() {
+	s.mu.Lock()
 	s.stop()
-	s.feed.wg.Wait()
+	s.mu.Unlock()
+	s.wg.Wait()
 }
 
 // Code returns a code that signs in once, with full access. The page takes it from the fragment of
@@ -106,8 +124,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
-	if !s.knownHost(r.Host) {
-		fail(w, http.StatusMisdirectedRequest, "this page isn't served as "+r.Host+": open it by an IP address or as localhost")
+	if r.TLS == nil && !s.knownHost(r.Host) {
+		fail(w, http.StatusMisdirectedRequest, "this page isn't served as "+r.Host+": open it by an IP address or as localhost, or add the name with 'shoal agent --ui-host'")
 		return
 	}
 	if !sameOrigin(r) {
@@ -165,7 +183,8 @@ func (s *Server) static(w http.ResponseWriter, r *http.Request) {
 const sumFile = "source.sum"
 
 func cookie(r *http.Request, value string, age int) *http.Cookie {
-	return &http.Cookie{Name: cookieName(r.Host), Value: value, Path: "/api/", MaxAge: age, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil}
+	return &http.Cookie{Name: cookieName(r.Host), Value: value, Path: "/api/", MaxAge: age, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:")} // a proxy may do TLS
 }
 
 func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
@@ -203,7 +222,7 @@ func (s *Server) signed(fn func(http.ResponseWriter, *http.Request, *session) er
 	}
 }
 
-// full wraps a call that changes something.
+// full wraps a call that changes something. Plans count, too: they ask registries.
 func (s *Server) full(fn func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return s.signed(func(w http.ResponseWriter, r *http.Request, ses *session) error {
 		if ses.scope != Full {
@@ -214,14 +233,18 @@ func (s *Server) full(fn func(http.ResponseWriter, *http.Request) error) http.Ha
 	})
 }
 
-// stream takes a place for a stream, and returns what gives it back; nil: there is none.
-func (s *Server) stream() func() {
-	select {
-	case s.streams <- struct{}{}:
-		return func() { <-s.streams }
-	default:
-		return nil
-	}
+// stream wraps a call that lasts as long as its browser looks.
+func (s *Server) stream(fn func(http.ResponseWriter, *http.Request, *session) error) http.HandlerFunc {
+	return s.signed(func(w http.ResponseWriter, r *http.Request, ses *session) error {
+		select {
+		case s.streams <- struct{}{}:
+			defer func() { <-s.streams }()
+			return fn(w, r, ses)
+		default:
+			fail(w, http.StatusServiceUnavailable, "too many browsers look at this page: close some, or use another manager")
+			return nil
+		}
+	})
 }
 
 // failed answers with an error of the cluster.
@@ -234,6 +257,9 @@ func failed(w http.ResponseWriter, err error) {
 		code = http.StatusUnprocessableEntity
 	case connect.CodeAborted:
 		code = http.StatusConflict
+	case connect.CodeDeadlineExceeded:
+		fail(w, http.StatusGatewayTimeout, "the managers didn't answer in time: 'shoal doctor' tells why")
+		return
 	case connect.CodeUnavailable:
 		code = http.StatusServiceUnavailable
 	}

@@ -132,6 +132,7 @@ func TestSignIn(t *testing.T) {
 		b.call("POST", "/api/session", `{"token":"SHOAL-UI-FULL-x"}`)
 	}
 	b.want(429, "too many", "POST", "/api/session", `{"token":"SHOAL-UI-FULL-x"}`)
+	b.want(200, "full", "POST", "/api/session", `{"token":"`+derive(f.secret, Full)+`"}`)
 }
 
 // TestOtherSites checks that pages elsewhere can't use this one, under whatever name.
@@ -244,13 +245,14 @@ func TestLive(t *testing.T) {
 	b.signIn(`{"code":"` + s.Code() + `"}`)
 	live := b.follow()
 	live.until(`"managers":{}`)
+	var lists int
 	f.do(func() {
+		lists = f.lists
 		f.services[5].Running = 0
 		f.tasks[5].Status = &shoalv1.TaskStatus{State: "failed", ExitCode: 3, Message: "exit status 3 " + evil, AtMs: time.Now().UnixMilli()}
 	})
-	lists := f.lists
 	f.events <- &shoalv1.Event{Type: "task", Action: "failed", Id: "ts5", Attributes: map[string]string{"service": "s5"}}
-	m, n := live.until(`s5: its replica doesn't run`)
+	m, n := live.until(`Service s5 crashed`)
 	if strings.Contains(m, "<") || !strings.Contains(m, `\u003cimg src=x`) {
 		t.Errorf("text isn't escaped: %s", m)
 	}

@@ -44,12 +44,13 @@ type sessions struct {
 	mu    sync.Mutex
 	by    map[string]*session
 	codes map[string]time.Time // one-time codes, and their end
+	known map[Scope]string     // the tokens at the last check
 	wrong float64              // tokens that were wrong lately
 	at    time.Time            // when wrong was counted
 }
 
 func newSessions(token func(context.Context, Scope) (string, error)) *sessions {
-	return &sessions{token: token, by: map[string]*session{}, codes: map[string]time.Time{}}
+	return &sessions{token: token, known: map[Scope]string{}, by: map[string]*session{}, codes: map[string]time.Time{}}
 }
 
 func secret() string { return rand.Text() }
@@ -96,7 +97,7 @@ func (s *sessions) enter(ctx context.Context, token, code string) (string, *sess
 		}
 		return "", nil, errToken
 	}
-	if !s.mayTry() {
+	if !s.mayTry(token) {
 		return "", nil, errMany
 	}
 	for _, scope := range scopes {
@@ -104,14 +105,14 @@ func (s *sessions) enter(ctx context.Context, token, code string) (string, *sess
 		if err != nil {
 			return "", nil, err
 		}
+		s.mu.Lock()
+		s.known[scope] = want
+		s.mu.Unlock()
 		if same(token, want) {
 			ses.scope, ses.token = scope, want
 		}
 	}
 	if ses.scope == "" {
-		s.mu.Lock()
-		s.wrong++
-		s.mu.Unlock()
 		return "", nil, errToken
 	}
 	return s.add(ses), ses, nil
@@ -124,12 +125,21 @@ func same(a, b string) bool {
 	return hmac.Equal(x[:], y[:])
 }
 
-func (s *sessions) mayTry() bool {
+// mayTry limits how often strangers make the page ask the leader. A token that was right at the
+// last check always passes, so wrong tokens lock nobody out.
+func (s *sessions) mayTry(token string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if same(token, s.known[Full]) || same(token, s.known[ReadOnly]) {
+		return true
+	}
 	s.wrong = max(0, s.wrong-time.Since(s.at).Seconds()/wrongEvery.Seconds())
 	s.at = time.Now()
-	return s.wrong < wrongBurst
+	if s.wrong >= wrongBurst {
+		return false
+	}
+	s.wrong++
+	return true
 }
 
 func (s *sessions) add(ses *session) string {

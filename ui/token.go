@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base32"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -29,6 +30,20 @@ var scopes = []Scope{Full, ReadOnly}
 
 // tokenPrefix tells the page's tokens from join tokens.
 const tokenPrefix = "SHOAL-UI-"
+
+// CheckManager returns an error that says what to do if the client's node is no manager.
+func CheckManager(ctx context.Context, c *client.Client) error {
+	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	switch {
+	case err != nil:
+		return err
+	case info.Msg.Cluster == "":
+		return errors.New("this node is in no cluster: run 'shoal init' to create one, or 'shoal join' to join one")
+	case info.Msg.GetNode().GetRole() != spec.RoleManager:
+		return fmt.Errorf("node %s is a worker, and only managers know the whole cluster: open the page on a manager", info.Msg.GetNode().GetName())
+	}
+	return nil
+}
 
 // Token returns the token with which people sign in to the page. It derives from the secret of the
 // managers' join token, so every manager knows it, and 'shoal token rotate manager' replaces it.

@@ -31,6 +31,7 @@ import (
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/vxlan"
 	policynft "github.com/shoalnet/shoal/policy/nft"
+	"github.com/shoalnet/shoal/requests/kernel"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/cgroup"
@@ -57,6 +58,7 @@ func (c *cli) agentCmd() *cobra.Command {
 	var runDir, dataPath, fastPath, logLevel, logFormat, dockerEngine string
 	var hidden, engineLabels, ulimits []string
 	var stopTasks bool
+	var pageFlags uiFlags
 	var ctr container.Config
 	cmd := &cobra.Command{
 		Use: "agent", Short: "Run this node's agent", Args: exactly(0),
@@ -97,6 +99,11 @@ Their sockets would give a task control of the cluster or the node.`,
 					cfg.DockerSocket = ""
 				}
 			}
+			page, err := pageFlags.server(&cfg, runDir)
+			if err != nil {
+				return usageError(cmd, err)
+			}
+			defer page.Close()
 			if err := cfg.Validate(); err != nil {
 				return usageError(cmd, err)
 			}
@@ -150,6 +157,7 @@ Their sockets would give a task control of the cluster or the node.`,
 		},
 	}
 	f := cmd.Flags()
+	pageFlags.add(f)
 	f.StringVar(&cfg.DataDir, "data-dir", "/var/lib/shoal", "directory for persistent state: identity, Raft log, task output")
 	f.StringVar(&runDir, "run-dir", "/run/shoal", "directory for runtime state, cleared on reboot")
 	f.StringArrayVar(&hidden, "hide", nil, "directory that appears empty to the node's tasks (repeatable)")
@@ -224,6 +232,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Policy = policynft.New(policynft.Config{Notices: notices, IPVS: cfg.VIP.Name() == "ipvs"})
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
+	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
 	cfg.Cleanup = func() error {
 		var err error
 		if fast, ok := cfg.FastPath.(*tc.Dataplane); ok {

@@ -2,19 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"os/exec"
-	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/ui"
 )
 
@@ -27,21 +22,20 @@ The link signs in one browser, with full access. The page is there until the com
 
 Run it on a manager. To see the page on another machine, forward the port with SSH:
 
-  ssh -t -L 9948:127.0.0.1:9948 node1 shoal ui`,
+  ssh -t -L 9948:127.0.0.1:9948 node1 shoal ui
+
+Every manager's agent serves the same page all the time: on a unix socket, and on the network
+with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`,
 		Example: `  shoal ui
   shoal ui --addr 127.0.0.1:8000 --no-browser`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			at, err := netip.ParseAddrPort(addr)
 			if err != nil || !at.Addr().IsLoopback() {
-				return usageError(cmd, fmt.Errorf("--addr %q: want a loopback address with a port, like 127.0.0.1:9948", addr))
+				return usageError(cmd, fmt.Errorf("--addr %q: want a loopback address with a port, like 127.0.0.1:9948; 'shoal agent --ui-addr' serves the page on the network", addr))
 			}
 			// A mistake in the socket, or a node in no cluster, is told here rather than in the browser.
-			info, err := c.local().Info(cmd.Context(), connect.NewRequest(&shoalv1.InfoRequest{}))
-			if err != nil {
+			if err := ui.CheckManager(cmd.Context(), c.api()); err != nil {
 				return err
-			}
-			if info.Msg.Cluster == "" {
-				return errors.New("this node is in no cluster: run 'shoal init' to create one, or 'shoal join' to join one")
 			}
 			ln, err := net.Listen("tcp", addr)
 			if err != nil && !cmd.Flags().Changed("addr") {
@@ -57,13 +51,7 @@ Run it on a manager. To see the page on another machine, forward the port with S
 			if !noBrowser {
 				openBrowser(cmd.Context(), link)
 			}
-			srv := &http.Server{Handler: s, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 1 << 16}
-			stop := context.AfterFunc(cmd.Context(), func() { srv.Close() })
-			defer stop()
-			if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-				return err
-			}
-			return nil
+			return s.Serve(cmd.Context(), ln)
 		}}
 	cmd.Flags().StringVar(&addr, "addr", "127.0.0.1:9948", "loopback address and port of the page")
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the link")
@@ -86,8 +74,8 @@ func openBrowser(ctx context.Context, link string) {
 func (c *cli) tokenUI() *cobra.Command {
 	var readOnly bool
 	cmd := &cobra.Command{Use: "ui", Short: "Show the token to sign in to the cluster's page with", Args: exactly(0),
-		Long: `Ui prints a token to sign in with to the page of 'shoal ui', in further browsers or without
-the right to change anything. The link that 'shoal ui' prints needs none.
+		Long: `Ui prints a token to sign in with to the cluster's page, on any manager. The link that
+'shoal ui' prints needs none.
 
 'shoal token rotate manager' replaces the tokens, and signs out everybody who used one.`,
 		Example: "  shoal token ui\n  shoal token ui --read-only",

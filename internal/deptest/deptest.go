@@ -46,6 +46,7 @@ var Rules = []Rule{
 	{From: "./agent/...", To: "./vip/nft", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./ingress/nft", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./fastpath/tc", Why: "only cmd/shoal picks implementations"},
+	{From: "./agent/...", To: "./requests/kernel", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},
 
 	// Siblings: the agent introduces them to each other.
@@ -62,7 +63,7 @@ var Rules = []Rule{
 	{From: "...", To: "github.com/hashicorp/memberlist", Except: []string{"./gossip/..."}, Why: "gossip hides memberlist"},
 	{From: "...", To: "github.com/miekg/dns", Except: []string{"./dns/...", "./internal/tools/bench"}, Why: "dns hides miekg/dns"},
 	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
-	{From: "...", To: "crypto/tls", Except: []string{"./peer"}, Why: "one listener and one dialer between nodes"},
+	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui"}, Why: "one listener and one dialer between nodes, and one listener for browsers"},
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
 	{From: "...", To: "github.com/containernetworking/cni/pkg/skel", Except: []string{"./cni"}, Why: "package cni is the plugin"},
 	{From: "...", To: "github.com/moby/moby/client", Except: []string{"./docker/engine"}, Why: "docker/engine is all that asks a Docker Engine"},
@@ -75,7 +76,7 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack"}
+var kernel = []string{"./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel"}
 
 func sibling(from, to string) Rule {
 	return Rule{From: from, To: to, Why: "siblings never import each other; the agent introduces them"}

@@ -88,6 +88,8 @@ var (
 	Marks    = Hook{Network, TableVIP, "prerouting", Filter, Prerouting, -150, "marks packets to a virtual IP for IPVS"}
 	FromIPVS = Hook{Network, TableVIP, "postrouting", Filter, Postrouting, 100, "restores client ports, and lets a replica reach itself (IPVS)"}
 
+	CountRefused = Hook{Network, TableVIP, "count-refused", Filter, Input, 150, "counts connections to a virtual IP without replicas, after IPVS"}
+
 	// Package ingress/nft.
 	Loopback  = Hook{Host, TablePublish, "loopback", Filter, Prerouting, -300, "drops packets from tasks to 127.0.0.0/8"}
 	Publish   = Hook{Host, TablePublish, "prerouting", NAT, Prerouting, -105, "sends published ports to their virtual IP, before Docker's and firewalld's rules"}
@@ -104,7 +106,7 @@ var (
 
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, TaskIn, TaskOut, Policy,
-	Balance, Refuse, Hairpin, Marks, FromIPVS, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away}
+	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away}
 
 // nftables tables. Those of the host begin with the instance's name.
 const (
@@ -248,3 +250,6 @@ func Markdown() string {
 	}
 	return b.String()
 }
+
+// SetRefused is the set of TableVIP in which CountRefused counts, by virtual IP.
+const SetRefused = "refused"

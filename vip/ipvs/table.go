@@ -43,11 +43,12 @@ func rules(n vip.Network, f kern.Family) nft.Ruleset {
 			&expr.Lookup{SourceRegister: 1, DestRegister: 1, IsDestRegSet: true, SetName: mapMarks},
 			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})))
 	return nft.Ruleset{Family: f.NF, Name: kern.Table,
-		Sets: []nft.Set{{Name: mapMarks, Key: addr, Data: &mark}, {Name: setServed, Key: addr}, self, back},
+		Sets: []nft.Set{{Name: mapMarks, Key: addr, Data: &mark}, {Name: setServed, Key: addr}, self, back, kern.RefusedSet(f)},
 		Chains: []nft.Chain{
 			{Name: toVIP, Rules: flips(f, true)},
 			{Name: fromVIP, Rules: flips(f, false)},
 			nft.At(reserved.Marks, pre...),
+			kern.RefusedChain(n, f),
 			nft.At(reserved.FromIPVS,
 				nft.Join(kern.Protocols, nft.Of(
 					f.LoadSrc(f.Reg(0)), f.LoadDst(f.Reg(1)),

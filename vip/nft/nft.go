@@ -443,11 +443,12 @@ func rules(n vip.Network, f kern.Family) nft.Ruleset {
 			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.AF), RegAddrMin: 1}))}
 	}
 	return nft.Ruleset{Family: f.NF, Name: kern.Table, Keep: isServer(f),
-		Sets: []nft.Set{{Name: mapVIPs, Key: addr, Data: &verdict}, {Name: setLeaving, Key: two}, hairpin},
+		Sets: []nft.Set{{Name: mapVIPs, Key: addr, Data: &verdict}, {Name: setLeaving, Key: two}, hairpin, kern.RefusedSet(f)},
 		Chains: []nft.Chain{
 			nft.At(reserved.Balance, nft.Join(kern.Protocols, nft.Of(f.LoadDst(1),
 				&expr.Lookup{SourceRegister: 1, SetName: mapVIPs, IsDestRegSet: true}))), // register 0: the verdict
 			nft.At(reserved.Refuse, refuse...),
+			kern.RefusedChain(n, f),
 			nft.At(reserved.Hairpin, self...),
 		}}
 }

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
 }
 
 type Network struct {
@@ -8628,6 +8628,94 @@ func (x *FindImageResponse) GetWorkerDigest() string {
 	return ""
 }
 
+type RequestsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestsRequest) Reset() {
+	*x = RequestsRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestsRequest) ProtoMessage() {}
+
+func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
+func (*RequestsRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *RequestsRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+type RequestsResponse struct {
+	state         protoimpl.MessageState     `protogen:"open.v1"`
+	Minutes       []*RequestsResponse_Minute `protobuf:"bytes,1,rep,name=minutes,proto3" json:"minutes,omitempty"` // those in which something happened
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestsResponse) Reset() {
+	*x = RequestsResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestsResponse) ProtoMessage() {}
+
+func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
+func (*RequestsResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
+	if x != nil {
+		return x.Minutes
+	}
+	return nil
+}
+
 type FlowsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -8636,7 +8724,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8648,7 +8736,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8661,7 +8749,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 type FlowsResponse struct {
@@ -8674,7 +8762,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8686,7 +8774,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8699,7 +8787,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -8732,7 +8820,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8744,7 +8832,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8757,7 +8845,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -8827,7 +8915,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8839,7 +8927,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8852,7 +8940,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -8932,7 +9020,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8944,7 +9032,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8957,7 +9045,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -9016,7 +9104,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9028,7 +9116,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9041,7 +9129,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -9143,7 +9231,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9155,7 +9243,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9168,7 +9256,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 type TasksResponse struct {
@@ -9180,7 +9268,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9192,7 +9280,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9205,7 +9293,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -9225,7 +9313,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9237,7 +9325,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9250,7 +9338,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -9278,7 +9366,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9290,7 +9378,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9303,7 +9391,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -9336,7 +9424,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9348,7 +9436,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9361,7 +9449,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -9382,7 +9470,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9394,7 +9482,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9407,7 +9495,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -9447,7 +9535,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9459,7 +9547,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9472,7 +9560,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -9571,7 +9659,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9583,7 +9671,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9596,7 +9684,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -9621,7 +9709,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9633,7 +9721,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9646,7 +9734,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 type ExecResponse struct {
@@ -9663,7 +9751,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9675,7 +9763,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9688,7 +9776,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -9760,7 +9848,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9772,7 +9860,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9785,7 +9873,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -9838,7 +9926,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9850,7 +9938,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9863,7 +9951,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -9927,7 +10015,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9939,7 +10027,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9952,7 +10040,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CopySource) GetPath() string {
@@ -9990,7 +10078,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10002,7 +10090,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10015,7 +10103,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -10089,7 +10177,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10101,7 +10189,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10114,7 +10202,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -10198,7 +10286,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10210,7 +10298,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10223,7 +10311,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -10248,7 +10336,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10260,7 +10348,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10273,7 +10361,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 type PauseRequest struct {
@@ -10286,7 +10374,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10298,7 +10386,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10311,7 +10399,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -10336,7 +10424,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10348,7 +10436,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10361,7 +10449,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 type LimitRequest struct {
@@ -10374,7 +10462,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10386,7 +10474,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10399,7 +10487,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -10424,7 +10512,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10436,7 +10524,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10449,7 +10537,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 type ChangesRequest struct {
@@ -10461,7 +10549,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10473,7 +10561,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10486,7 +10574,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -10505,7 +10593,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10517,7 +10605,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10530,7 +10618,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -10549,7 +10637,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10561,7 +10649,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10574,7 +10662,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -10593,7 +10681,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10605,7 +10693,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10618,7 +10706,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -10642,7 +10730,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10654,7 +10742,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10667,7 +10755,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -10721,7 +10809,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10733,7 +10821,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10746,7 +10834,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -10766,7 +10854,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10778,7 +10866,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10791,7 +10879,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -10817,7 +10905,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10829,7 +10917,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10842,7 +10930,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -10861,7 +10949,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10873,7 +10961,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10886,7 +10974,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -10905,7 +10993,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10917,7 +11005,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10930,7 +11018,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -10948,7 +11036,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10960,7 +11048,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10973,7 +11061,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 type SaveSnapshotResponse struct {
@@ -10985,7 +11073,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10997,7 +11085,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11010,7 +11098,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -11035,7 +11123,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11047,7 +11135,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11060,7 +11148,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Image) GetName() string {
@@ -11120,7 +11208,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11220,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11233,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 type ImageListResponse struct {
@@ -11158,7 +11246,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11170,7 +11258,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11183,7 +11271,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -11211,7 +11299,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11223,7 +11311,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11236,7 +11324,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -11272,7 +11360,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11284,7 +11372,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11297,7 +11385,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -11341,7 +11429,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11353,7 +11441,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11366,7 +11454,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -11407,7 +11495,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11419,7 +11507,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11432,7 +11520,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -11460,7 +11548,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11472,7 +11560,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11485,7 +11573,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -11519,7 +11607,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11531,7 +11619,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11544,7 +11632,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -11570,7 +11658,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11582,7 +11670,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11595,7 +11683,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -11615,7 +11703,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11627,7 +11715,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11640,7 +11728,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -11667,7 +11755,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11679,7 +11767,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11692,7 +11780,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -11719,7 +11807,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11731,7 +11819,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11744,7 +11832,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -11770,7 +11858,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11782,7 +11870,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11795,7 +11883,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -11815,7 +11903,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11827,7 +11915,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11840,7 +11928,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -11867,7 +11955,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11879,7 +11967,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11892,7 +11980,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -11918,7 +12006,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11930,7 +12018,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11943,7 +12031,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -11964,7 +12052,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11976,7 +12064,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11989,7 +12077,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -12014,7 +12102,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12026,7 +12114,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12039,7 +12127,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 type ImageSaveRequest struct {
@@ -12051,7 +12139,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12063,7 +12151,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12076,7 +12164,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -12095,7 +12183,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12107,7 +12195,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12120,7 +12208,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -12142,7 +12230,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12154,7 +12242,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12167,7 +12255,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -12211,7 +12299,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12223,7 +12311,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12236,7 +12324,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -12285,7 +12373,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12297,7 +12385,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12310,7 +12398,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -12349,7 +12437,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12361,7 +12449,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12374,7 +12462,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Volume) GetName() string {
@@ -12434,7 +12522,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12446,7 +12534,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12459,7 +12547,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 type VolumeListResponse struct {
@@ -12472,7 +12560,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12572,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12585,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -12525,7 +12613,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12537,7 +12625,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12550,7 +12638,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -12583,7 +12671,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +12683,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +12696,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -12628,7 +12716,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12640,7 +12728,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12653,7 +12741,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -12678,7 +12766,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12690,7 +12778,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12703,7 +12791,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 type VolumeExportRequest struct {
@@ -12715,7 +12803,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12727,7 +12815,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12740,7 +12828,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -12759,7 +12847,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12771,7 +12859,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12784,7 +12872,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -12804,7 +12892,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12816,7 +12904,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12829,7 +12917,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -12854,7 +12942,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12866,7 +12954,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12879,7 +12967,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 // RestoreSnapshot makes the cluster of a snapshot, with this node as its manager.
@@ -12894,7 +12982,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12906,7 +12994,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12919,7 +13007,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -12953,7 +13041,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12965,7 +13053,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12978,7 +13066,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -12996,7 +13084,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13008,7 +13096,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13021,7 +13109,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 type InfoRequest struct {
@@ -13032,7 +13120,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13044,7 +13132,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13057,7 +13145,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 type InfoResponse struct {
@@ -13093,7 +13181,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13105,7 +13193,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13118,7 +13206,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -13306,7 +13394,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13318,7 +13406,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13331,7 +13419,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -13412,7 +13500,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13424,7 +13512,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13437,7 +13525,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -13503,7 +13591,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13515,7 +13603,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13528,7 +13616,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -13583,7 +13671,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13595,7 +13683,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13608,7 +13696,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -13634,7 +13722,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13646,7 +13734,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13659,7 +13747,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -13677,7 +13765,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13689,7 +13777,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13702,7 +13790,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 type DoctorRequest struct {
@@ -13713,7 +13801,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13725,7 +13813,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13738,7 +13826,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 type DoctorResponse struct {
@@ -13751,7 +13839,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13763,7 +13851,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13776,7 +13864,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -13805,7 +13893,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +13905,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13871,7 +13959,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13883,7 +13971,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13929,7 +14017,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13941,7 +14029,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14006,6 +14094,98 @@ func (x *CheckEndpointsRequest_Claim) GetAliases() []string {
 	return nil
 }
 
+type RequestsResponse_Minute struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Age           uint32                 `protobuf:"varint,1,opt,name=age,proto3" json:"age,omitempty"`           // 0 (the current minute) to 59
+	Accepted      uint64                 `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"` // TCP connections that replicas accepted
+	Refused       uint64                 `protobuf:"varint,3,opt,name=refused,proto3" json:"refused,omitempty"`   // TCP connections to a virtual IP without a ready replica
+	Resets        uint64                 `protobuf:"varint,4,opt,name=resets,proto3" json:"resets,omitempty"`     // that replicas sent
+	Dropped       uint64                 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`   // attempts to connect that found a replica's queue full
+	ReceivedBytes uint64                 `protobuf:"varint,6,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	SentBytes     uint64                 `protobuf:"varint,7,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestsResponse_Minute) Reset() {
+	*x = RequestsResponse_Minute{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestsResponse_Minute) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestsResponse_Minute) ProtoMessage() {}
+
+func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
+func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
+}
+
+func (x *RequestsResponse_Minute) GetAge() uint32 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
+func (x *RequestsResponse_Minute) GetAccepted() uint64 {
+	if x != nil {
+		return x.Accepted
+	}
+	return 0
+}
+
+func (x *RequestsResponse_Minute) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *RequestsResponse_Minute) GetResets() uint64 {
+	if x != nil {
+		return x.Resets
+	}
+	return 0
+}
+
+func (x *RequestsResponse_Minute) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *RequestsResponse_Minute) GetReceivedBytes() uint64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *RequestsResponse_Minute) GetSentBytes() uint64 {
+	if x != nil {
+		return x.SentBytes
+	}
+	return 0
+}
+
 type TraceResponse_Step struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Where         string                 `protobuf:"bytes,1,opt,name=where,proto3" json:"where,omitempty"` // "task web.1", "network app" or "host"
@@ -14018,7 +14198,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14030,7 +14210,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14043,7 +14223,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -14100,7 +14280,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14112,7 +14292,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14125,7 +14305,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -14261,7 +14441,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14273,7 +14453,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14286,7 +14466,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -14328,7 +14508,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14340,7 +14520,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14353,7 +14533,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -14390,7 +14570,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14402,7 +14582,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14415,7 +14595,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -14475,7 +14655,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14487,7 +14667,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14500,7 +14680,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -14611,7 +14791,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14623,7 +14803,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14636,7 +14816,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -14667,7 +14847,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14679,7 +14859,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14692,7 +14872,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -14747,7 +14927,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14759,7 +14939,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14772,7 +14952,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -14801,7 +14981,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14813,7 +14993,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14826,7 +15006,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -14872,7 +15052,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14884,7 +15064,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14897,7 +15077,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -15751,7 +15931,20 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x16\n" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
-	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"\x0e\n" +
+	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"+\n" +
+	"\x0fRequestsRequest\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\"\x9a\x02\n" +
+	"\x10RequestsResponse\x12;\n" +
+	"\aminutes\x18\x01 \x03(\v2!.shoal.v1.RequestsResponse.MinuteR\aminutes\x1a\xc8\x01\n" +
+	"\x06Minute\x12\x10\n" +
+	"\x03age\x18\x01 \x01(\rR\x03age\x12\x1a\n" +
+	"\baccepted\x18\x02 \x01(\x04R\baccepted\x12\x18\n" +
+	"\arefused\x18\x03 \x01(\x04R\arefused\x12\x16\n" +
+	"\x06resets\x18\x04 \x01(\x04R\x06resets\x12\x18\n" +
+	"\adropped\x18\x05 \x01(\x04R\adropped\x12%\n" +
+	"\x0ereceived_bytes\x18\x06 \x01(\x04R\rreceivedBytes\x12\x1d\n" +
+	"\n" +
+	"sent_bytes\x18\a \x01(\x04R\tsentBytes\"\x0e\n" +
 	"\fFlowsRequest\"G\n" +
 	"\rFlowsResponse\x12$\n" +
 	"\x05flows\x18\x01 \x03(\v2\x0e.shoal.v1.FlowR\x05flows\x12\x10\n" +
@@ -16249,7 +16442,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0eListAttachable\x12\x1f.shoal.v1.ListAttachableRequest\x1a .shoal.v1.ListAttachableResponse\x12M\n" +
 	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
 	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12M\n" +
-	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse2\xe3\x11\n" +
+	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse2\xe4\x12\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -16287,7 +16480,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05Stats\x12\x16.shoal.v1.StatsRequest\x1a\x17.shoal.v1.StatsResponse\x12;\n" +
 	"\x06Kernel\x12\x17.shoal.v1.KernelRequest\x1a\x18.shoal.v1.KernelResponse\x128\n" +
 	"\x05Trace\x12\x16.shoal.v1.TraceRequest\x1a\x17.shoal.v1.TraceResponse\x128\n" +
-	"\x05Flows\x12\x16.shoal.v1.FlowsRequest\x1a\x17.shoal.v1.FlowsResponse2\xad\x03\n" +
+	"\x05Flows\x12\x16.shoal.v1.FlowsRequest\x1a\x17.shoal.v1.FlowsResponse\x12A\n" +
+	"\bRequests\x12\x19.shoal.v1.RequestsRequest\x1a\x1a.shoal.v1.RequestsResponse\x12<\n" +
+	"\aExamine\x12\x17.shoal.v1.DoctorRequest\x1a\x18.shoal.v1.DoctorResponse2\xad\x03\n" +
 	"\x05Local\x125\n" +
 	"\x04Info\x12\x15.shoal.v1.InfoRequest\x1a\x16.shoal.v1.InfoResponse\x125\n" +
 	"\x04Init\x12\x15.shoal.v1.InitRequest\x1a\x16.shoal.v1.InitResponse\x125\n" +
@@ -16310,7 +16505,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 242)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 245)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -16432,135 +16627,138 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*CheckEndpointsResponse)(nil),      // 117: shoal.v1.CheckEndpointsResponse
 	(*FindImageRequest)(nil),            // 118: shoal.v1.FindImageRequest
 	(*FindImageResponse)(nil),           // 119: shoal.v1.FindImageResponse
-	(*FlowsRequest)(nil),                // 120: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 121: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 122: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 123: shoal.v1.TraceRequest
-	(*TraceTunnel)(nil),                 // 124: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 125: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 126: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 127: shoal.v1.TasksResponse
-	(*StatsRequest)(nil),                // 128: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 129: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 130: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 131: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 132: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 133: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 134: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 135: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 136: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 137: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 138: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 139: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 140: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 141: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 142: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 143: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 144: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 145: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 146: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 147: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 148: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 149: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 150: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 151: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 152: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 153: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 154: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 155: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 156: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 157: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 158: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 159: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 160: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 161: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 162: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 163: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 164: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 165: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 166: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 167: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 168: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 169: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 170: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 171: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 172: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 173: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 174: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 175: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 176: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 177: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 178: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 179: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 180: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 181: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 182: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 183: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 184: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 185: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 186: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 187: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 188: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 189: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 190: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 191: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 192: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 193: shoal.v1.VolumeImportResponse
-	(*RestoreSnapshotRequest)(nil),      // 194: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 195: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 196: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 197: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 198: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 199: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 200: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 201: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 202: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 203: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 204: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 205: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 206: shoal.v1.DoctorResponse
-	nil,                                 // 207: shoal.v1.Network.LabelsEntry
-	nil,                                 // 208: shoal.v1.Network.OptionsEntry
-	nil,                                 // 209: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 210: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 211: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 212: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 213: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 214: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 215: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 216: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 217: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 218: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 219: shoal.v1.Event.AttributesEntry
-	nil,                                 // 220: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 221: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 222: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 223: shoal.v1.UpdateBlobRequest.LabelsEntry
-	nil,                                 // 224: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 225: shoal.v1.ReportRequest.EngineLabelsEntry
-	(*ReportRequest_Fault)(nil),         // 226: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 227: shoal.v1.CheckEndpointsRequest.Claim
-	(*TraceResponse_Step)(nil),          // 228: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 229: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 230: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 231: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 232: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 233: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 234: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 235: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 236: shoal.v1.ChangesResponse.Change
-	nil,                                 // 237: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 238: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 239: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 240: shoal.v1.VolumeCreateRequest.OptionsEntry
-	(*DoctorResponse_Check)(nil),        // 241: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 242: shoal.v1.DoctorResponse.Object
+	(*RequestsRequest)(nil),             // 120: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),            // 121: shoal.v1.RequestsResponse
+	(*FlowsRequest)(nil),                // 122: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),               // 123: shoal.v1.FlowsResponse
+	(*Flow)(nil),                        // 124: shoal.v1.Flow
+	(*TraceRequest)(nil),                // 125: shoal.v1.TraceRequest
+	(*TraceTunnel)(nil),                 // 126: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),               // 127: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                // 128: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),               // 129: shoal.v1.TasksResponse
+	(*StatsRequest)(nil),                // 130: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),               // 131: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),               // 132: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),              // 133: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                 // 134: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),               // 135: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),              // 136: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                // 137: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                 // 138: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                // 139: shoal.v1.LogsResponse
+	(*CopySource)(nil),                  // 140: shoal.v1.CopySource
+	(*CopyRequest)(nil),                 // 141: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                // 142: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                 // 143: shoal.v1.KillRequest
+	(*KillResponse)(nil),                // 144: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                // 145: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),               // 146: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                // 147: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),               // 148: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),              // 149: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),             // 150: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),               // 151: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),              // 152: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),               // 153: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),              // 154: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                  // 155: shoal.v1.TopRequest
+	(*TopResponse)(nil),                 // 156: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                 // 157: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                // 158: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),         // 159: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 160: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                       // 161: shoal.v1.Image
+	(*ImageListRequest)(nil),            // 162: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),           // 163: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),            // 164: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),           // 165: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),               // 166: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),            // 167: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),           // 168: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),         // 169: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),        // 170: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),          // 171: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),           // 172: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),         // 173: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),         // 174: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),        // 175: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),            // 176: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),           // 177: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),             // 178: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),            // 179: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),            // 180: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),           // 181: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),           // 182: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),            // 183: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),           // 184: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                      // 185: shoal.v1.Volume
+	(*VolumeListRequest)(nil),           // 186: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),          // 187: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),         // 188: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),        // 189: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),         // 190: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),        // 191: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),         // 192: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),        // 193: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),         // 194: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),        // 195: shoal.v1.VolumeImportResponse
+	(*RestoreSnapshotRequest)(nil),      // 196: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),               // 197: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),              // 198: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                 // 199: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                // 200: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                 // 201: shoal.v1.InitRequest
+	(*InitResponse)(nil),                // 202: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                 // 203: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                // 204: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                // 205: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),               // 206: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),               // 207: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),              // 208: shoal.v1.DoctorResponse
+	nil,                                 // 209: shoal.v1.Network.LabelsEntry
+	nil,                                 // 210: shoal.v1.Network.OptionsEntry
+	nil,                                 // 211: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                 // 212: shoal.v1.Blob.LabelsEntry
+	nil,                                 // 213: shoal.v1.Container.SysctlsEntry
+	nil,                                 // 214: shoal.v1.Mount.LabelsEntry
+	nil,                                 // 215: shoal.v1.Mount.DriverOptsEntry
+	nil,                                 // 216: shoal.v1.ServiceSpec.LabelsEntry
+	nil,                                 // 217: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 218: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 219: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 220: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 221: shoal.v1.Event.AttributesEntry
+	nil,                                 // 222: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 223: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 224: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 225: shoal.v1.UpdateBlobRequest.LabelsEntry
+	nil,                                 // 226: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 227: shoal.v1.ReportRequest.EngineLabelsEntry
+	(*ReportRequest_Fault)(nil),         // 228: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 229: shoal.v1.CheckEndpointsRequest.Claim
+	(*RequestsResponse_Minute)(nil),     // 230: shoal.v1.RequestsResponse.Minute
+	(*TraceResponse_Step)(nil),          // 231: shoal.v1.TraceResponse.Step
+	(*StatsResponse_Task)(nil),          // 232: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 233: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 234: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 235: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 236: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 237: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 238: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 239: shoal.v1.ChangesResponse.Change
+	nil,                                 // 240: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 241: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 242: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 243: shoal.v1.VolumeCreateRequest.OptionsEntry
+	(*DoctorResponse_Check)(nil),        // 244: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 245: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	207, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	208, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	209, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	210, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
 	5,   // 2: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	209, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	211, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 4: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 5: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 6: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -16568,12 +16766,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 8: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 9: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 10: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	210, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	212, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 12: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	211, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	212, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	213, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	214, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	213, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	214, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	215, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	216, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 17: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 18: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 19: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -16592,11 +16790,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	16,  // 32: shoal.v1.Task.ports:type_name -> shoal.v1.Port
 	23,  // 33: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	26,  // 34: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	215, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	216, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	217, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	218, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 37: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	217, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	218, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	219, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	220, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
 	1,   // 40: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 41: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	27,  // 42: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
@@ -16605,7 +16803,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	22,  // 45: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
 	22,  // 46: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	27,  // 47: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	219, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	221, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	17,  // 49: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	22,  // 50: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
 	17,  // 51: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
@@ -16631,11 +16829,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	60,  // 71: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	62,  // 72: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	27,  // 73: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	220, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	222, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 75: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	27,  // 76: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	28,  // 77: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	221, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	223, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	28,  // 79: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	28,  // 80: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	29,  // 81: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -16647,11 +16845,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	81,  // 87: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	84,  // 88: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	28,  // 89: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	222, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	222, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	224, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	224, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 92: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 93: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	223, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	225, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 95: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	11,  // 96: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
 	11,  // 97: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
@@ -16663,222 +16861,227 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	111, // 103: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
 	112, // 104: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	5,   // 105: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	224, // 106: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	226, // 107: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	225, // 108: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	226, // 106: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	228, // 107: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	227, // 108: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	2,   // 109: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	114, // 110: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	227, // 111: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	122, // 112: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	124, // 113: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	228, // 114: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	124, // 115: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	27,  // 116: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	229, // 117: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	230, // 118: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	232, // 119: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	233, // 120: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	234, // 121: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	235, // 122: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	138, // 123: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 124: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	236, // 125: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	25,  // 126: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	159, // 127: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	164, // 128: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	164, // 129: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	159, // 130: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	237, // 131: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	238, // 132: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	183, // 133: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	239, // 134: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	240, // 135: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	183, // 136: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	28,  // 137: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 138: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 139: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	28,  // 140: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	241, // 141: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	242, // 142: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	25,  // 143: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	231, // 144: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	138, // 145: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 146: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	30,  // 147: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	32,  // 148: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	34,  // 149: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	36,  // 150: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	38,  // 151: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	44,  // 152: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	46,  // 153: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	48,  // 154: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	50,  // 155: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	52,  // 156: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	54,  // 157: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	56,  // 158: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	58,  // 159: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	60,  // 160: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	62,  // 161: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	99,  // 162: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	101, // 163: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	103, // 164: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	105, // 165: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	107, // 166: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	73,  // 167: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	75,  // 168: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	77,  // 169: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	42,  // 170: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	40,  // 171: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	87,  // 172: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	89,  // 173: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	91,  // 174: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	95,  // 175: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 176: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	93,  // 177: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	157, // 178: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	82,  // 179: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	85,  // 180: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	79,  // 181: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	97,  // 182: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	109, // 183: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	113, // 184: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	116, // 185: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	118, // 186: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	63,  // 187: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	65,  // 188: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	67,  // 189: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	69,  // 190: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	160, // 191: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	162, // 192: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	165, // 193: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	167, // 194: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	169, // 195: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	170, // 196: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	172, // 197: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	174, // 198: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	176, // 199: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	178, // 200: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	180, // 201: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	181, // 202: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	184, // 203: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	186, // 204: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	188, // 205: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	190, // 206: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	192, // 207: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	132, // 208: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	133, // 209: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	139, // 210: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	136, // 211: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	155, // 212: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	141, // 213: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	143, // 214: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	145, // 215: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	147, // 216: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	149, // 217: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	151, // 218: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	153, // 219: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	126, // 220: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	128, // 221: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	130, // 222: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	123, // 223: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	120, // 224: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	197, // 225: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	199, // 226: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	201, // 227: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	203, // 228: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	205, // 229: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	195, // 230: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	194, // 231: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	31,  // 232: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	33,  // 233: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	35,  // 234: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	37,  // 235: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	39,  // 236: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	45,  // 237: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	47,  // 238: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	49,  // 239: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	51,  // 240: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	53,  // 241: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	55,  // 242: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	57,  // 243: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	59,  // 244: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	61,  // 245: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	72,  // 246: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	100, // 247: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	102, // 248: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	104, // 249: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	106, // 250: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	108, // 251: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	74,  // 252: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	76,  // 253: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	78,  // 254: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	43,  // 255: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	41,  // 256: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	88,  // 257: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	90,  // 258: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	92,  // 259: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	96,  // 260: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 261: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	94,  // 262: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	158, // 263: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	83,  // 264: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	86,  // 265: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	80,  // 266: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	98,  // 267: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	110, // 268: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	115, // 269: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	117, // 270: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	119, // 271: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	64,  // 272: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	66,  // 273: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	68,  // 274: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	70,  // 275: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	161, // 276: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	163, // 277: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	166, // 278: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	168, // 279: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	171, // 280: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	171, // 281: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	173, // 282: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	175, // 283: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	177, // 284: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	179, // 285: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	163, // 286: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	182, // 287: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	185, // 288: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	187, // 289: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	189, // 290: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	191, // 291: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	193, // 292: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	135, // 293: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	134, // 294: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	140, // 295: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	137, // 296: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	156, // 297: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	142, // 298: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	144, // 299: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	146, // 300: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	148, // 301: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	150, // 302: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	152, // 303: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	154, // 304: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	127, // 305: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	129, // 306: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	131, // 307: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	125, // 308: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	121, // 309: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	198, // 310: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	200, // 311: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	202, // 312: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	204, // 313: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	206, // 314: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	196, // 315: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	200, // 316: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	232, // [232:317] is the sub-list for method output_type
-	147, // [147:232] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	229, // 111: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	230, // 112: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	124, // 113: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	126, // 114: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	231, // 115: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	126, // 116: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	27,  // 117: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	232, // 118: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	233, // 119: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	235, // 120: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	236, // 121: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	237, // 122: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	238, // 123: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	140, // 124: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 125: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	239, // 126: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	25,  // 127: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	161, // 128: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	166, // 129: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	166, // 130: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	161, // 131: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	240, // 132: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	241, // 133: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	185, // 134: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	242, // 135: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	243, // 136: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	185, // 137: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	28,  // 138: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 139: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 140: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	28,  // 141: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	244, // 142: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	245, // 143: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	25,  // 144: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	234, // 145: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	140, // 146: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 147: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	30,  // 148: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	32,  // 149: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	34,  // 150: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	36,  // 151: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	38,  // 152: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	44,  // 153: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	46,  // 154: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	48,  // 155: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	50,  // 156: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	52,  // 157: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	54,  // 158: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	56,  // 159: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	58,  // 160: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	60,  // 161: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	62,  // 162: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	99,  // 163: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	101, // 164: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	103, // 165: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	105, // 166: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	107, // 167: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	73,  // 168: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	75,  // 169: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	77,  // 170: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	42,  // 171: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	40,  // 172: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	87,  // 173: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	89,  // 174: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	91,  // 175: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	95,  // 176: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 177: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	93,  // 178: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	159, // 179: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 180: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	85,  // 181: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	79,  // 182: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	97,  // 183: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	109, // 184: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	113, // 185: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	116, // 186: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	118, // 187: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	63,  // 188: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	65,  // 189: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	67,  // 190: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	69,  // 191: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	162, // 192: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	164, // 193: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	167, // 194: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	169, // 195: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	171, // 196: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	172, // 197: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	174, // 198: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	176, // 199: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	178, // 200: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	180, // 201: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	182, // 202: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	183, // 203: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	186, // 204: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	188, // 205: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	190, // 206: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	192, // 207: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	194, // 208: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	134, // 209: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	135, // 210: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	141, // 211: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	138, // 212: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	157, // 213: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	143, // 214: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	145, // 215: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	147, // 216: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	149, // 217: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	151, // 218: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	153, // 219: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	155, // 220: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	128, // 221: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	130, // 222: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	132, // 223: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	125, // 224: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	122, // 225: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	120, // 226: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	207, // 227: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	199, // 228: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	201, // 229: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	203, // 230: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	205, // 231: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	207, // 232: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	197, // 233: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	196, // 234: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	31,  // 235: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	33,  // 236: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	35,  // 237: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	37,  // 238: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	39,  // 239: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	45,  // 240: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	47,  // 241: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	49,  // 242: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	51,  // 243: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	53,  // 244: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	55,  // 245: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	57,  // 246: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	59,  // 247: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	61,  // 248: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	72,  // 249: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	100, // 250: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	102, // 251: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	104, // 252: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	106, // 253: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	108, // 254: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	74,  // 255: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	76,  // 256: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	78,  // 257: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	43,  // 258: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	41,  // 259: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	88,  // 260: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	90,  // 261: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	92,  // 262: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	96,  // 263: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 264: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	94,  // 265: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	160, // 266: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 267: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	86,  // 268: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	80,  // 269: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	98,  // 270: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	110, // 271: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	115, // 272: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	117, // 273: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	119, // 274: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	64,  // 275: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	66,  // 276: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	68,  // 277: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	70,  // 278: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	163, // 279: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	165, // 280: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	168, // 281: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	170, // 282: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	173, // 283: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	173, // 284: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	175, // 285: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	177, // 286: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	179, // 287: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	181, // 288: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	165, // 289: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	184, // 290: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	187, // 291: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	189, // 292: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	191, // 293: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	193, // 294: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	195, // 295: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	137, // 296: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	136, // 297: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	142, // 298: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	139, // 299: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	158, // 300: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	144, // 301: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	146, // 302: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	148, // 303: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	150, // 304: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	152, // 305: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	154, // 306: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	156, // 307: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	129, // 308: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	131, // 309: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	133, // 310: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	127, // 311: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	123, // 312: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	121, // 313: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	208, // 314: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	200, // 315: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	202, // 316: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	204, // 317: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	206, // 318: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	208, // 319: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	198, // 320: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	202, // 321: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	235, // [235:322] is the sub-list for method output_type
+	148, // [148:235] is the sub-list for method input_type
+	148, // [148:148] is the sub-list for extension type_name
+	148, // [148:148] is the sub-list for extension extendee
+	0,   // [0:148] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -16898,37 +17101,37 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
 	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[131].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[133].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[134].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[136].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[138].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[140].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[139].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[228].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[231].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   242,
+			NumMessages:   245,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1,55 +1,81 @@
-// Calls to the server. Each carries the key that belongs to this origin; the cookie alone signs
-// nobody in.
-const KEY = "shoal-key";
+// Calls to the server. Each carries the key of this origin: the cookie alone signs nobody in.
 
-export class ApiError extends Error {
-  constructor(public status: number, message: string) { super(message); }
-}
-
-export const key = {
-  get: () => localStorage.getItem(KEY) ?? "",
-  set: (k: string) => k ? localStorage.setItem(KEY, k) : localStorage.removeItem(KEY),
+export const sessionKey = {
+  get: () => localStorage.getItem("shoal-key") ?? "",
+  set: (key: string) => localStorage.setItem("shoal-key", key),
 };
 
-export async function open(path: string, init: RequestInit = {}): Promise<Response> {
-  const headers: Record<string, string> = { "Shoal-Key": key.get() };
-  if (init.body) headers["Content-Type"] = "application/json";
-  let r: Response;
-  try {
-    r = await fetch(path, { ...init, headers, credentials: "same-origin" });
-  } catch (e) {
-    if (init.signal?.aborted) throw e;
-    throw new ApiError(0, "The agent that serves this page doesn't respond.");
-  }
-  if (r.ok) return r;
-  let text = r.statusText;
-  try { text = (await r.json()).error ?? text; } catch { /* not ours */ }
-  throw new ApiError(r.status, text);
+/** The window gets this event when the server rejects the session. */
+export const SIGNED_OUT = "shoal-signed-out";
+
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+interface Options {
+  method?: "POST" | "DELETE";
+  body?: unknown;
+  signal?: AbortSignal;
 }
 
-export async function call<T>(path: string, body?: unknown, method?: string, signal?: AbortSignal): Promise<T> {
-  const r = await open(path, { method: method ?? (body === undefined ? "GET" : "POST"), body: body === undefined ? null : JSON.stringify(body), signal: signal ?? null });
-  return await r.json() as T;
+async function request(path: string, { method, body, signal }: Options): Promise<Response> {
+  const headers = { "Shoal-Key": sessionKey.get(), "Content-Type": "application/json" };
+  const response = await fetch(path, { method, headers, signal, body: JSON.stringify(body) }).catch(() => {
+    throw new Error("The manager that serves this page doesn't respond.");
+  });
+  if (response.ok) return response;
+  if (response.status === 401 && path !== "/api/session") dispatchEvent(new Event(SIGNED_OUT));
+  const answer = await response.json().catch(() => ({})); // a proxy's error is no JSON
+  throw new Error(answer.error ?? `The server answered with status ${response.status}.`);
 }
 
-// listen reads server-sent events until the stream ends. EventSource can't send the key.
-export async function listen(path: string, signal: AbortSignal, heard: (message: any) => void, alive?: () => void): Promise<void> {
-  const r = await open(path, { signal });
-  const reader = r.body!.pipeThrough(new TextDecoderStream()).getReader();
-  let parts: string[] = [];
+export async function call<T>(path: string, options: Options = {}): Promise<T> {
+  return (await request(path, options)).json();
+}
+
+export const post = <T>(path: string, body: unknown) => call<T>(path, { method: "POST", body });
+
+export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** The server sends a sign of life every 10 seconds. */
+const SILENCE_MS = 25_000;
+
+export interface Listener<T> {
+  /** A stream begins, from its start. */
+  opened(): void;
+  message(message: T): void;
+  lost(why: string): void;
+}
+
+/** Reads server-sent events until the stream ends. EventSource can't send the key. */
+async function readStream<T>(path: string, signal: AbortSignal, listener: Listener<T>) {
+  const silent = new AbortController();
+  const watch = () => setTimeout(() => silent.abort(), SILENCE_MS);
+  let timer = watch();
+  const response = await request(path, { signal: AbortSignal.any([signal, silent.signal]) });
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+  listener.opened();
+  let unfinished = "";
   for (;;) {
-    const { done, value } = await reader.read();
-    if (done) return;
-    alive?.();
-    // A message can come in many parts, so only the new one is searched.
-    let from = 0;
-    const text = parts.length && parts[parts.length - 1]!.endsWith("\n") ? parts.pop()! + value : value;
-    for (let end; (end = text.indexOf("\n\n", from)) >= 0; from = end + 2) {
-      parts.push(text.slice(from, end));
-      const message = parts.join("");
-      parts = [];
-      if (message.startsWith("data: ")) heard(JSON.parse(message.slice(6)));
+    const chunk = await reader.read().catch(() => undefined);
+    clearTimeout(timer);
+    if (!chunk || chunk.done || signal.aborted) return;
+    timer = watch();
+    const lines = chunk.value.split("\n");
+    lines[0] = unfinished + lines[0];
+    unfinished = lines.pop()!;
+    for (const line of lines) {
+      if (line.startsWith("data: ")) listener.message(JSON.parse(line.slice("data: ".length)));
     }
-    if (from < text.length) parts.push(text.slice(from));
+  }
+}
+
+/** Follows a stream until the signal aborts, and opens it again whenever it ends. */
+export async function follow<T>(path: string, signal: AbortSignal, listener: Listener<T>) {
+  while (!signal.aborted) {
+    const why = await readStream(path, signal, listener).then(
+      () => "The connection to the manager was lost.",
+      messageOf,
+    );
+    if (!signal.aborted) listener.lost(why);
+    await sleep(2000);
   }
 }

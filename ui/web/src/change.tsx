@@ -1,30 +1,105 @@
 // Changes: what will happen is shown before it is done.
-import { useEffect, useRef, useState } from "preact/hooks";
-import { call } from "./api";
-import { Command } from "./parts";
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { post } from "./api";
+import { useSubmit } from "./hooks";
+import { Command, Failure } from "./parts";
 
-export interface Change { action: string; id: string; replicas?: number; image?: string; args?: string; version?: number }
-interface Plan { title: string; lines: string[]; warnings?: string[]; command: string; version?: number }
+interface Change {
+  action: "scale" | "update" | "restart" | "rollback" | "drain" | "activate";
+  id: string;
+  replicas?: number;
+  image?: string;
+  args?: string;
+}
 
-export function ChangeDialog({ change, close }: { change: Change; close: () => void }) {
-  const box = useRef<HTMLDialogElement>(null);
-  const [plan, setPlan] = useState<Plan>(), [error, setError] = useState(""), [busy, setBusy] = useState(false);
-  useEffect(() => {
-    box.current!.showModal();
-    call<Plan>("/api/plan", change).then(setPlan, e => setError(e.message));
+interface Plan {
+  title: string;
+  lines: string[];
+  warnings?: string[];
+  command: string;
+  version?: number;
+  image?: string;
+}
+
+interface Props {
+  label: string;
+  change: (fields: Record<string, string>) => Change;
+  /** Fields to fill in before the plan is made. */
+  children?: ComponentChildren;
+}
+
+function PlanText({ plan }: { plan: Plan }) {
+  return (
+    <>
+      <ul class="plan">
+        {plan.lines.map((line) => (
+          <li>{line}</li>
+        ))}
+      </ul>
+      {plan.warnings?.map((warning) => (
+        <p class="banner warn">{warning}</p>
+      ))}
+      <p class="dim">
+        The same as <Command text={plan.command} />
+      </p>
+    </>
+  );
+}
+
+function ChangeDialog({ label, change, children, onClose }: Props & { onClose: () => void }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const form = useRef<HTMLFormElement>(null);
+  const cancel = useRef<HTMLButtonElement>(null);
+  const [planned, setPlanned] = useState<{ change: Change; plan: Plan }>();
+
+  const { submit, busy, error } = useSubmit(async (fields) => {
+    if (!planned) {
+      const asked = change(fields);
+      const plan = await post<Plan>("/api/plan", asked);
+      cancel.current?.focus(); // a second Enter confirms nothing unread
+      setPlanned({ change: asked, plan });
+      return;
+    }
+    const { version, image = planned.change.image } = planned.plan;
+    try {
+      await post("/api/apply", { ...planned.change, version, image });
+      dialog.current?.close();
+    } finally {
+      setPlanned(undefined); // another try needs a new plan
+    }
+  });
+
+  useLayoutEffect(() => {
+    dialog.current!.showModal();
+    if (!children) form.current!.requestSubmit();
   }, []);
-  const apply = async () => {
-    setBusy(true);
-    try { await call("/api/apply", { ...change, version: plan!.version }); box.current!.close(); } catch (e) { setError((e as Error).message); setPlan(undefined); }
-    setBusy(false);
-  };
-  return <dialog ref={box} onClose={close} aria-labelledby="plan">
-    <h2 id="plan">{plan?.title ?? (error ? "This can't be done" : "…")}</h2>
-    {plan && <ul class="plan">{plan.lines.map((l, i) => <li key={i}>{l}</li>)}</ul>}
-    {plan?.warnings?.map(w => <p class="caution" key={w}><b aria-hidden="true">!</b> {w}</p>)}
-    {plan && <p class="dim">The same on the command line: <Command text={plan.command} /></p>}
-    {error && <p class="bad-text" role="alert">× {error}</p>}
-    <p class="buttons"><button type="button" onClick={() => box.current!.close()}>{plan ? "Cancel" : "Close"}</button>
-      {plan && <button type="button" class="main" disabled={busy} onClick={apply}>{plan.title.split(" ")[0]}</button>}</p>
-  </dialog>;
+
+  return (
+    <dialog ref={dialog} onClose={onClose} aria-labelledby="change-title">
+      <form ref={form} onSubmit={submit} aria-live="polite">
+        <h2 id="change-title">{planned?.plan.title ?? label}</h2>
+        {planned ? <PlanText plan={planned.plan} /> : children}
+        <Failure text={error} />
+        <p class="buttons">
+          <button ref={cancel} type="button" onClick={() => dialog.current!.close()}>
+            Cancel
+          </button>
+          <button class="main" aria-disabled={busy}>
+            {planned ? label : "Show what will happen"}
+          </button>
+        </p>
+      </form>
+    </dialog>
+  );
+}
+
+export function ChangeButton(props: Props) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <button onClick={() => setOpen(true)}>{props.label}…</button>
+      {open && <ChangeDialog {...props} onClose={() => setOpen(false)} />}
+    </>
+  );
 }

@@ -1,100 +1,124 @@
+// The frame around all pages, and which page an address leads to.
 import { render } from "preact";
-import { useEffect, useState } from "preact/hooks";
-import { ApiError, call, key } from "./api";
-import { Nodes, Overview } from "./overview";
-import { Networks } from "./networks";
-import { ago } from "./parts";
-import { Events, ServicePage } from "./service";
-import { SignIn } from "./signin";
-import { follow, stop, store, useStore } from "./store";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { EventsPage } from "./events";
+import { clock, facts, number } from "./format";
+import { useEventValue } from "./hooks";
+import { NetworksPage } from "./networks";
+import { NodePage, NodesPage } from "./nodes";
+import { Overview } from "./overview";
+import { Empty, Failure } from "./parts";
+import { ServicePage } from "./service";
+import { SignIn, useSession } from "./signin";
+import { cluster, useLiveCluster } from "./store";
 
-export type Scope = "full" | "read-only";
-
-const THEMES = ["auto", "light", "dark"] as const;
+const PAGES = { "": "Overview", nodes: "Nodes", networks: "Networks", events: "Events" };
 
 function Theme() {
-  const [theme, set] = useState(() => localStorage.getItem("shoal-theme") ?? "auto");
-  useEffect(() => {
+  const [theme, setTheme] = useState(localStorage.getItem("shoal-theme") ?? "auto");
+  useLayoutEffect(() => {
     localStorage.setItem("shoal-theme", theme);
-    if (theme === "auto") delete document.documentElement.dataset.theme;
-    else document.documentElement.dataset.theme = theme;
+    document.documentElement.dataset.theme = theme;
   }, [theme]);
-  return <select class="quiet" value={theme} onChange={e => set(e.currentTarget.value)} aria-label="Colours">{THEMES.map(t => <option key={t}>{t}</option>)}</select>;
+  return (
+    <select value={theme} onChange={(event) => setTheme(event.currentTarget.value)} aria-label="Colours">
+      <option value="auto">Auto</option>
+      <option value="light">Light</option>
+      <option value="dark">Dark</option>
+    </select>
+  );
 }
 
-function useRoute(): string[] {
-  const read = () => location.hash.replace(/^#\/?/, "").split("/").filter(Boolean).map(decodeURIComponent);
-  const [route, set] = useState(read);
+function Page({
+  page,
+  id,
+  mayChange,
+  stale,
+}: {
+  page: string;
+  id?: string;
+  mayChange: boolean;
+  stale: boolean;
+}) {
+  if (!cluster.meta.managers) return <Empty>Reading the cluster…</Empty>;
+  if (page === "services" && id) {
+    const service = cluster.services.get(id);
+    return service ? (
+      <ServicePage service={service} mayChange={mayChange} />
+    ) : (
+      <Empty>There is no such service.</Empty>
+    );
+  }
+  if (page === "nodes" && id) {
+    const node = cluster.nodes.get(id);
+    return node ? <NodePage node={node} mayChange={mayChange} /> : <Empty>There is no such node.</Empty>;
+  }
+  if (page === "nodes") return <NodesPage />;
+  if (page === "networks") return <NetworksPage />;
+  if (page === "events") return <EventsPage />;
+  return <Overview stale={stale} />;
+}
+
+/** Says why the page is out of date, if it is. */
+function staleness(offline: string): string {
+  const since = cluster.meta.managers?.since;
+  if (offline) return `${offline} This page is out of date, and keeps trying.`;
+  return since ? `No leader has responded since ${clock(since)}. Nodes and services are out of date.` : "";
+}
+
+const focusContent = () => document.querySelector("main")?.focus({ preventScroll: true });
+
+function App({ mayChange, signOut }: { mayChange: boolean; signOut: () => void }) {
+  const stale = staleness(useLiveCluster());
+  const address = useEventValue(window, "hashchange", () => location.hash);
+  const [, page = "", id] = address.split("/");
+  const wrong = cluster.meta.problems?.total ?? 0;
+  const node = cluster.meta.cluster?.node;
   useEffect(() => {
-    const on = () => { set(read()); scrollTo(0, 0); };
-    addEventListener("hashchange", on);
-    return () => removeEventListener("hashchange", on);
-  }, []);
-  return route;
-}
+    document.title = facts("Shoal", node);
+  }, [node]);
+  useLayoutEffect(() => {
+    scrollTo(0, 0);
+    focusContent();
+  }, [address]);
 
-const PAGES: [path: string, name: string][] = [["", "Overview"], ["nodes", "Nodes"], ["networks", "Networks"], ["events", "Events"]];
-
-function App({ scope, leave }: { scope: Scope; leave: () => void }) {
-  const { meta, loaded, offline } = useStore();
-  const [page = "", id] = useRoute();
-  const wrong = meta.problems?.total ?? 0;
-  useEffect(() => { document.title = (wrong ? `(${wrong}) ` : "") + "Shoal"; }, [wrong]);
-  const away = meta.managers?.error;
-  return <>
-    <a class="skip" href="#main" onClick={e => { e.preventDefault(); document.getElementById("main")?.focus(); }}>Skip to the content</a>
-    <header class="top">
-      <a class="brand" href="#/"><img src="/icon.svg" alt="" width="22" height="22" />Shoal</a>
-      <nav aria-label="pages">{PAGES.map(([path, name]) => <a key={path} href={`#/${path}`} aria-current={page === path ? "page" : undefined}>{name}</a>)}</nav>
-      <span class={offline || away ? "live off" : "live"} role="status">{offline ? "× offline" : away ? "! no manager" : "live"}</span>
-      <span class="dim who">{scope === "read-only" && "read-only, "}{meta.cluster?.node}</span>
-      <Theme />
-      <button type="button" class="quiet" onClick={leave}>Sign out</button>
-    </header>
-    {offline && <p class="notice" role="alert">× {offline} What you see is old. The page tries again by itself.</p>}
-    {!offline && away && <p class="notice" role="alert">× The managers can't be asked, so what you see is from {ago(meta.managers!.since!)}, and nothing can be changed: {away}</p>}
-    <main id="main" tabIndex={-1}>{!loaded ? <p class="empty">Reading the cluster…</p> : page === "nodes" ? <Nodes id={id} full={scope === "full"} /> : page === "services" && id ? <ServicePage key={id} id={id} full={scope === "full"} /> : page === "networks" ? <Networks /> : page === "events" ? <Events /> : <Overview />}</main>
-  </>;
+  return (
+    <>
+      <header class="top">
+        <a class="brand" href="#/">
+          <img src="/icon.svg" alt="" width="22" height="22" />
+          Shoal
+        </a>
+        <nav>
+          {Object.entries(PAGES).map(([path, name]) => (
+            <a href={`#/${path}`} aria-current={page === path && "page"}>
+              {name} {path === "" && wrong > 0 && <b class="tag error">{number(wrong)}</b>}
+            </a>
+          ))}
+        </nav>
+        <small class="dim">{facts(stale ? "not live" : "live", node, !mayChange && "read-only")}</small>
+        <Theme />
+        <button onClick={signOut}>Sign out</button>
+      </header>
+      <main tabIndex={-1} class={stale && "stale"}>
+        <Failure text={stale} />
+        <Page key={address} page={page} id={id} mayChange={mayChange} stale={stale !== ""} />
+      </main>
+    </>
+  );
 }
 
 function Root() {
-  const [scope, setScope] = useState<Scope | "" | undefined>(undefined), [why, setWhy] = useState("");
-  const enter = async (body: { token?: string; code?: string }) => {
-    const r = await call<{ scope: Scope; key: string }>("/api/session", body);
-    key.set(r.key);
-    setScope(r.scope);
-  };
-  useEffect(() => {
-    (async () => {
-      const code = /^#code=(\w+)$/.exec(location.hash)?.[1];
-      if (code) history.replaceState(null, "", "/#/");
-      try {
-        if (code) return await enter({ code });
-      } catch (e) { setWhy((e as Error).message); }
-      try {
-        setScope(key.get() ? (await call<{ scope: Scope }>("/api/session")).scope : "");
-      } catch (e) {
-        if (!(e instanceof ApiError && e.status === 401)) setWhy((e as Error).message);
-        setScope("");
-      }
-      return undefined;
-    })();
-  }, []);
-  useEffect(() => {
-    if (!scope) return;
-    void follow(() => { setWhy("You are no longer signed in."); setScope(""); });
-    return stop;
-  }, [scope]);
-  if (scope === undefined) return null;
-  if (!scope) return <SignIn key={why} why={why} enter={token => enter({ token })} />;
-  const leave = async () => {
-    try { await call("/api/session", undefined, "DELETE"); } catch { /* gone already */ }
-    key.set("");
-    store.loaded = false;
-    setWhy("");
-    setScope("");
-  };
-  return <App scope={scope} leave={leave} />;
+  const { session, signIn, signOut } = useSession();
+  if (!session) return null;
+  if (!session.scope) return <SignIn signIn={signIn} why={session.why} />;
+  return <App mayChange={session.scope === "full"} signOut={signOut} />;
 }
+
+addEventListener("keydown", (event) => {
+  if (event.key !== "/" || (event.target as Element).closest("input, select, dialog")) return;
+  event.preventDefault();
+  document.querySelector<HTMLElement>("input[type=search]")?.focus();
+});
 
 render(<Root />, document.getElementById("app")!);

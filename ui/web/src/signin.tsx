@@ -1,23 +1,79 @@
-import { useState } from "preact/hooks";
-import { Command } from "./parts";
+// Signing in and out.
+import { useEffect, useState } from "preact/hooks";
+import { call, messageOf, post, sessionKey, SIGNED_OUT } from "./api";
+import { useSubmit } from "./hooks";
+import { Command, Failure } from "./parts";
 
-export function SignIn({ enter, why }: { enter: (token: string) => Promise<void>; why: string }) {
-  const [error, setError] = useState(why), [busy, setBusy] = useState(false);
-  const submit = async (e: SubmitEvent) => {
-    e.preventDefault();
-    const token = new FormData(e.target as HTMLFormElement).get("token") as string;
-    setBusy(true);
-    try { await enter(token); } catch (e) { setError((e as Error).message); }
-    setBusy(false);
+/** Without a scope, nobody is signed in, and `why` may give the reason. */
+interface Session {
+  scope?: "full" | "read-only";
+  why?: string;
+}
+
+async function enter(proof: { token: string } | { code: string }): Promise<Session> {
+  const { scope, key } = await post<Session & { key: string }>("/api/session", proof);
+  sessionKey.set(key);
+  return { scope };
+}
+
+const codeInLink = () => /^#code=(\w+)$/.exec(location.hash)?.[1];
+
+/** Signs in with the link of 'shoal ui', or else continues the browser's session. */
+async function resume(): Promise<Session> {
+  const code = codeInLink();
+  let session: Session = {};
+  if (code) {
+    location.replace("#/");
+    session = await enter({ code }).catch((error) => ({ why: messageOf(error) }));
+  }
+  if (session.scope || !sessionKey.get()) return session;
+  return call<Session>("/api/session").catch(() => session);
+}
+
+export function useSession() {
+  const [session, setSession] = useState<Session>();
+  useEffect(() => {
+    resume().then(setSession);
+    addEventListener("hashchange", () => codeInLink() && resume().then(setSession));
+    addEventListener(SIGNED_OUT, () => setSession({ why: "Your session has ended. Sign in again." }));
+  }, []);
+  const signIn = (token: string) => enter({ token }).then(setSession);
+  const signOut = async () => {
+    await call("/api/session", { method: "DELETE" }).catch(() => {}); // useless without the key anyway
+    sessionKey.set("");
+    setSession({});
   };
-  return <main class="signin">
-    <h1><img src="/icon.svg" alt="" width="28" height="28" /> Shoal</h1>
-    <form onSubmit={submit}>
-      <label for="token">Token</label>
-      <input id="token" name="token" type="password" autocomplete="current-password" required autofocus spellcheck={false} placeholder="SHOAL-UI-…" />
-      <button class="main" disabled={busy}>Sign in</button>
-      {error && <p class="bad-text" role="alert">{error}</p>}
-    </form>
-    <p class="dim">A manager prints the token with <Command text="shoal token ui" />, or one that can't change anything with <Command text="shoal token ui --read-only" /></p>
-  </main>;
+  return { session, signIn, signOut };
+}
+
+export function SignIn({ signIn, why }: { signIn: (token: string) => Promise<void>; why?: string }) {
+  const { submit, busy, error } = useSubmit(({ token }) => signIn(token));
+  return (
+    <main class="signin">
+      <h1>
+        <img src="/icon.svg" alt="" width="24" height="24" /> Shoal
+      </h1>
+      <form class="card" onSubmit={submit}>
+        <label>
+          Token
+          <input
+            name="token"
+            type="password"
+            autocomplete="current-password"
+            required
+            autofocus
+            placeholder="SHOAL-UI-…"
+          />
+        </label>
+        <button class="main" aria-disabled={busy}>
+          Sign in
+        </button>
+        <Failure text={error || why} />
+      </form>
+      <p class="dim">
+        On a manager, <Command text="shoal token ui" /> prints the token. The one of{" "}
+        <Command text="shoal token ui --read-only" /> can't change anything.
+      </p>
+    </main>
+  );
 }

@@ -208,6 +208,10 @@ const (
 	NodeTraceProcedure = "/shoal.v1.Node/Trace"
 	// NodeFlowsProcedure is the fully-qualified name of the Node's Flows RPC.
 	NodeFlowsProcedure = "/shoal.v1.Node/Flows"
+	// NodeRequestsProcedure is the fully-qualified name of the Node's Requests RPC.
+	NodeRequestsProcedure = "/shoal.v1.Node/Requests"
+	// NodeExamineProcedure is the fully-qualified name of the Node's Examine RPC.
+	NodeExamineProcedure = "/shoal.v1.Node/Examine"
 	// LocalInfoProcedure is the fully-qualified name of the Local's Info RPC.
 	LocalInfoProcedure = "/shoal.v1.Local/Info"
 	// LocalInitProcedure is the fully-qualified name of the Local's Init RPC.
@@ -1505,6 +1509,11 @@ type NodeClient interface {
 	Trace(context.Context, *connect.Request[v1.TraceRequest]) (*connect.Response[v1.TraceResponse], error)
 	// Flows tells which connections the node's kernel tracks, and what rules refused.
 	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
+	// Requests returns the node's counts of connections to a service in the last hour.
+	Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error)
+	// Examine returns the warnings and problems that doctor finds on the node, without the checks
+	// that read the managers' lists.
+	Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error)
 }
 
 // NewNodeClient constructs a client for the shoal.v1.Node service. By default, it uses the Connect
@@ -1722,6 +1731,18 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("Flows")),
 			connect.WithClientOptions(opts...),
 		),
+		requests: connect.NewClient[v1.RequestsRequest, v1.RequestsResponse](
+			httpClient,
+			baseURL+NodeRequestsProcedure,
+			connect.WithSchema(nodeMethods.ByName("Requests")),
+			connect.WithClientOptions(opts...),
+		),
+		examine: connect.NewClient[v1.DoctorRequest, v1.DoctorResponse](
+			httpClient,
+			baseURL+NodeExamineProcedure,
+			connect.WithSchema(nodeMethods.ByName("Examine")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -1761,6 +1782,8 @@ type nodeClient struct {
 	kernel       *connect.Client[v1.KernelRequest, v1.KernelResponse]
 	trace        *connect.Client[v1.TraceRequest, v1.TraceResponse]
 	flows        *connect.Client[v1.FlowsRequest, v1.FlowsResponse]
+	requests     *connect.Client[v1.RequestsRequest, v1.RequestsResponse]
+	examine      *connect.Client[v1.DoctorRequest, v1.DoctorResponse]
 }
 
 // ImageList calls shoal.v1.Node.ImageList.
@@ -1933,6 +1956,16 @@ func (c *nodeClient) Flows(ctx context.Context, req *connect.Request[v1.FlowsReq
 	return c.flows.CallUnary(ctx, req)
 }
 
+// Requests calls shoal.v1.Node.Requests.
+func (c *nodeClient) Requests(ctx context.Context, req *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error) {
+	return c.requests.CallUnary(ctx, req)
+}
+
+// Examine calls shoal.v1.Node.Examine.
+func (c *nodeClient) Examine(ctx context.Context, req *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error) {
+	return c.examine.CallUnary(ctx, req)
+}
+
 // NodeHandler is an implementation of the shoal.v1.Node service.
 type NodeHandler interface {
 	// Images and volumes of the node.
@@ -1990,6 +2023,11 @@ type NodeHandler interface {
 	Trace(context.Context, *connect.Request[v1.TraceRequest]) (*connect.Response[v1.TraceResponse], error)
 	// Flows tells which connections the node's kernel tracks, and what rules refused.
 	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
+	// Requests returns the node's counts of connections to a service in the last hour.
+	Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error)
+	// Examine returns the warnings and problems that doctor finds on the node, without the checks
+	// that read the managers' lists.
+	Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error)
 }
 
 // NewNodeHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -2203,6 +2241,18 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("Flows")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeRequestsHandler := connect.NewUnaryHandler(
+		NodeRequestsProcedure,
+		svc.Requests,
+		connect.WithSchema(nodeMethods.ByName("Requests")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeExamineHandler := connect.NewUnaryHandler(
+		NodeExamineProcedure,
+		svc.Examine,
+		connect.WithSchema(nodeMethods.ByName("Examine")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/shoal.v1.Node/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NodeImageListProcedure:
@@ -2273,6 +2323,10 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeTraceHandler.ServeHTTP(w, r)
 		case NodeFlowsProcedure:
 			nodeFlowsHandler.ServeHTTP(w, r)
+		case NodeRequestsProcedure:
+			nodeRequestsHandler.ServeHTTP(w, r)
+		case NodeExamineProcedure:
+			nodeExamineHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -2416,6 +2470,14 @@ func (UnimplementedNodeHandler) Trace(context.Context, *connect.Request[v1.Trace
 
 func (UnimplementedNodeHandler) Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Flows is not implemented"))
+}
+
+func (UnimplementedNodeHandler) Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Requests is not implemented"))
+}
+
+func (UnimplementedNodeHandler) Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Examine is not implemented"))
 }
 
 // LocalClient is a client for the shoal.v1.Local service.

@@ -1,0 +1,69 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/ui/uitest"
+)
+
+// TestPage uses the page in Chromium, on a cluster with faults: see ui/web/test/lab.mjs.
+func TestPage(t *testing.T) {
+	onlyNative(t)
+	t.Parallel()
+	s := own(t, "itpage", lab.Options{Nodes: 5, AgentArgs: []string{"--ui-addr", ":9948"}})
+	s.fails("node4", "open the page on a manager", "shoal ui")
+	manager := s.Nodes()[1]
+	if out := s.ok("node2", "curl -s --unix-socket %s/run/ui.sock http://localhost/api/live", manager.Dir); !strings.Contains(out, "sign in first") {
+		t.Errorf("the page's socket answers %q", out)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	defer cancel()
+	var out strings.Builder
+	code, err := s.Exec(ctx, "node1", uitest.Command(t, filepath.Join(repo, "ui", "web"), "lab.mjs",
+		"SHOAL_BIN="+bin, "SHOAL_LAB="+s.Lab.Name, fmt.Sprintf("SHOAL_PAGE=https://%s:9948", manager.Addr)), nil, &out, &out)
+	if t.Log(out.String()); code != 0 || err != nil {
+		t.Errorf("exit status %d: %v", code, err)
+	}
+}
+
+// TestRequests checks that the nodes count every connection once, also those of replicas that
+// have ended, and those that found none.
+func TestRequests(t *testing.T) {
+	s := shared(t)
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 2, "--network app")
+	s.ok("node1", "shoal run -d --name client --network app -- sleep 1000")
+	s.inTask("client", "-n 20 http://web/")
+	s.ok("node1", "shoal svc scale web=0")
+	s.on("node1", "shoal", "exec", "client", bin+"/load", "-n", "5", "http://web/")
+	services, err := client.New(s.Nodes()[0].Socket).Services(t.Context(), "web")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.eventually(slow(10*time.Second), func() error {
+		var accepted, refused uint64
+		for _, n := range s.Nodes() {
+			resp, err := client.New(n.Socket).Node.Requests(t.Context(), connect.NewRequest(&shoalv1.RequestsRequest{Service: services[0].Id}))
+			if err != nil {
+				return err
+			}
+			for _, m := range resp.Msg.Minutes {
+				accepted, refused = accepted+m.Accepted, refused+m.Refused
+			}
+		}
+		if accepted != 20 || refused != 5 {
+			return fmt.Errorf("%d connections accepted and %d refused, want 20 and 5", accepted, refused)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,82 @@
+package ui
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+)
+
+const (
+	maxLine   = 8 << 10 // bytes of a line of output
+	tailLines = 100     // of each replica, from before the page was opened
+	// Lines are sent in batches. A service that writes more loses the oldest lines of a batch.
+	batchEvery = 250 * time.Millisecond
+	batchLines = 1000
+)
+
+// logLine is a line of a replica's output, or a note about the output.
+type logLine struct {
+	Task   string `json:"task,omitempty"`
+	At     int64  `json:"at,omitempty"`
+	Stderr bool   `json:"stderr,omitempty"`
+	Note   bool   `json:"note,omitempty"`
+	Text   string `json:"text"`
+}
+
+// batch collects the newest lines.
+type batch struct {
+	mu    sync.Mutex
+	lines []logLine
+}
+
+func (b *batch) add(t *shoalv1.Task, l logLine) {
+	if t != nil {
+		l.Task = shortName(t)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.lines = append(b.lines, l); len(b.lines) > batchLines {
+		b.lines = b.lines[1:]
+	}
+}
+
+func (b *batch) take() (lines []logLine) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lines, b.lines = b.lines, nil
+	return lines
+}
+
+// logs streams the output of all replicas of a service.
+func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error {
+	svc, err := s.serviceByID(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	var pending batch
+	over := make(chan struct{})
+	defer func() { cancel(); <-over }()
+	go func() {
+		defer close(over)
+		note := func(t *shoalv1.Task, text string) { pending.add(t, logLine{Note: true, Text: text}) }
+		line := func(t *shoalv1.Task, m *shoalv1.LogsResponse) {
+			text := strings.TrimRight(string(m.Line[:min(len(m.Line), maxLine)]), "\r\n")
+			pending.add(t, logLine{At: m.AtNs / 1e6, Stderr: m.Stderr, Text: text})
+		}
+		options := client.LogOptions{Follow: true, Tail: tailLines}
+		if err := s.cfg.Client.ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), options, client.LogSink{Line: line, Note: note}); err != nil {
+			note(nil, client.Message(err))
+		}
+	}()
+	s.pump(w, r, batchEvery, over, func() (any, bool) {
+		lines := pending.take()
+		return lines, lines != nil
+	})
+	return nil
+}

@@ -1,0 +1,240 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	// usualStart is how long a replica may be on its way before the page calls that a problem.
+	usualStart = 20 * time.Second
+	// A replica is in a crash loop if it failed loopFailures times in loopTime.
+	loopFailures = 3
+	loopTime     = 5 * time.Minute
+	// rolledBackTime is how long the page shows that an update was rolled back automatically.
+	rolledBackTime = 10 * time.Minute
+)
+
+// diagnosis finds out what is wrong with one service.
+type diagnosis struct {
+	*shoalv1.Service
+	name  string
+	tasks []*shoalv1.Task // the newest first
+	nodes client.Names
+	now   time.Time
+}
+
+// serviceProblem returns the most telling of a service's problems; nil: it has none.
+func serviceProblem(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Names, now time.Time) *problem {
+	d := diagnosis{s, s.GetSpec().GetName(), slices.Clone(tasks), nodes, now}
+	slices.SortFunc(d.tasks, func(a, b *shoalv1.Task) int {
+		return cmp.Or(cmp.Compare(b.CreatedMs, a.CreatedMs), cmp.Compare(a.Id, b.Id))
+	})
+	for _, find := range []func() *problem{d.pausedUpdate, d.unplaced, d.failing, d.notReady, d.nodeFault, d.rolledBack} {
+		p := find()
+		if p == nil {
+			continue
+		}
+		p.Level, p.Service, p.rank = cmp.Or(p.Level, levelWarn), s.Id, rankService
+		if client.Short(s) {
+			p.Text = fmt.Sprintf("%d of %d running. %s", s.Running, client.Desired(s), p.Text)
+			if s.Running == 0 {
+				p.Level = levelError
+			}
+		}
+		return p
+	}
+	return nil
+}
+
+func (d diagnosis) age(ms int64) time.Duration { return d.now.Sub(time.UnixMilli(ms)) }
+
+// newest returns the newest task that matches; nil: none does.
+func (d diagnosis) newest(match func(*shoalv1.Task) bool) *shoalv1.Task {
+	if i := slices.IndexFunc(d.tasks, match); i >= 0 {
+		return d.tasks[i]
+	}
+	return nil
+}
+
+// about says where a task is, and what it reports.
+func (d diagnosis) about(t *shoalv1.Task) string {
+	return short(fmt.Sprintf("%s on %s: %s", shortName(t), cmp.Or(d.nodes.Of(t.Node), "no node"), cmp.Or(t.GetStatus().GetMessage(), t.GetStatus().GetState())))
+}
+
+func (d diagnosis) seeLogs() string { return "see its output with 'shoal svc logs " + d.name + "'" }
+
+func inState(t *shoalv1.Task, state spec.TaskState) bool {
+	return t.GetStatus().GetState() == state.String()
+}
+
+func crashed(t *shoalv1.Task) bool {
+	return inState(t, spec.TaskFailed) || inState(t, spec.TaskRejected)
+}
+
+func wanted(t *shoalv1.Task) bool { return t.Desired == spec.DesiredRunning && !client.Ended(t) }
+
+func (d diagnosis) pausedUpdate() *problem {
+	p := &problem{Level: levelError}
+	switch d.GetUpdateStatus().GetState() {
+	case spec.UpdatePaused:
+		p.Title, p.Hint = "The update of "+d.name+" failed", "go back with 'shoal svc rollback "+d.name+"'"
+	case spec.RollbackPaused:
+		p.Title, p.Hint = "The rollback of "+d.name+" failed", d.seeLogs()+", and correct it with 'shoal svc update'"
+	default:
+		return nil
+	}
+	p.Text = sentence(d.UpdateStatus.Message)
+	if t := d.newest(crashed); t != nil && t.Revision == d.Revision {
+		p.Text = fmt.Sprintf("It is paused, with %s left to replace. %s", many(int(d.Stale), "replica", "replicas"), d.about(t))
+	}
+	return p
+}
+
+func (d diagnosis) unplaced() *problem {
+	t := d.newest(func(t *shoalv1.Task) bool {
+		pausing := t.NotBeforeMs > t.GetStatus().GetAtMs() // before a restart
+		return wanted(t) && inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
+			(strings.HasPrefix(t.Status.Message, "no ") || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart)
+	})
+	if t == nil {
+		return nil
+	}
+	return &problem{Title: "Service " + d.name + " has no node to run on", Text: sentence(t.Status.Message), Hint: d.placementHint(t.Status.Message)}
+}
+
+var (
+	unmetLabel      = regexp.MustCompile(`matches constraint node\.labels\.([\w./-]+) ?== ?([\w./-]+)$`)
+	unmetConstraint = regexp.MustCompile(`matches constraint ([\w./=-]+)$`)
+)
+
+// placementHint returns what to do about the scheduler's reason.
+func (d diagnosis) placementHint(why string) string {
+	if m := unmetLabel.FindStringSubmatch(why); m != nil {
+		return fmt.Sprintf("label a node with 'shoal node update --label-add %s=%s NODE'", m[1], m[2])
+	}
+	if m := unmetConstraint.FindStringSubmatch(why); m != nil {
+		return fmt.Sprintf("add such a node, or run 'shoal svc update --constraint-rm %s %s'", m[1], d.name)
+	}
+	if strings.Contains(why, "drained") || strings.Contains(why, "paused") {
+		return "activate a node with 'shoal node update --availability active NODE'"
+	}
+	return "add a node that fits, or ask for less; 'shoal svc inspect --pretty " + d.name + "' shows what the service needs"
+}
+
+// failing reports replicas that ended and haven't recovered. A crash loop stays a problem during
+// the moments in which its replica runs.
+func (d diagnosis) failing() *problem {
+	job := spec.ServiceSpec{Mode: d.GetSpec().GetMode()}.Job()
+	ended := func(t *shoalv1.Task) bool {
+		return t.Revision == d.Revision && (crashed(t) || !job && inState(t, spec.TaskComplete) && t.Desired == spec.DesiredRunning)
+	}
+	failures, alive, recovered := map[place]int{}, map[place]bool{}, map[place]bool{}
+	for _, t := range d.tasks {
+		at := placeOf(t)
+		if ended(t) && d.age(t.Status.AtMs) < loopTime {
+			failures[at]++
+		}
+		alive[at] = alive[at] || wanted(t)
+		recovered[at] = recovered[at] || inState(t, spec.TaskRunning) && t.Revision == d.Revision || job && inState(t, spec.TaskComplete)
+	}
+	lacking := client.Short(d.Service) || job && d.Completed < d.ToComplete
+	t := d.newest(func(t *shoalv1.Task) bool {
+		at := placeOf(t)
+		return ended(t) && (alive[at] && failures[at] >= loopFailures || lacking && !recovered[at] && (!alive[at] || failures[at] > 0 || t.Attempt > 0))
+	})
+	if t == nil {
+		return nil
+	}
+	p := &problem{Title: "Service " + d.name, Text: d.about(t), Hint: d.seeLogs()}
+	again := failures[placeOf(t)] > 1 || t.Attempt > 0
+	if again {
+		p.Level = levelError
+	}
+	switch {
+	case strings.Contains(t.Status.Message, spec.Unhealthy):
+		p.Title += " fails its health check"
+	case inState(t, spec.TaskRejected):
+		p.Title += " can't start"
+		p.Hint = "correct it with 'shoal svc update " + d.name + "'"
+		if t.GetSpec().GetContainer().GetImage() != "" && strings.Contains(t.Status.Message, "image") {
+			p.Hint = "set an image that exists with 'shoal svc update --image IMAGE " + d.name + "'"
+		}
+	case strings.Contains(t.Status.Message, "out of memory"):
+		p.Title += " runs out of memory"
+		p.Hint = "give it more with 'shoal svc update --limit-memory SIZE " + d.name + "'"
+	case job:
+		p.Title = "Job " + d.name + " failed"
+	case !crashed(t):
+		p.Title += " exits instead of running"
+	case again:
+		p.Title += " keeps crashing"
+	default:
+		p.Title += " crashed"
+	}
+	return p
+}
+
+// notReady reports replicas that exist, but take no connections.
+func (d diagnosis) notReady() *problem {
+	for _, t := range d.tasks {
+		st := t.GetStatus()
+		what, hint := "", d.seeLogs()
+		switch {
+		case !wanted(t):
+		case st.GetHealth() == spec.HealthUnhealthy:
+			what = "fails its health check"
+		case st.GetPaused():
+			what, hint = "has a paused replica", "replace it with 'shoal svc update --force "+d.name+"'"
+		case deaf(t):
+			what = "has stopped listening"
+		case inState(t, spec.TaskRunning) || d.age(max(t.CreatedMs, t.NotBeforeMs)) < usualStart:
+		case st.GetHealth() != "":
+			what = "hasn't passed its health check"
+		default:
+			what = "is slow to start"
+		}
+		if what != "" {
+			return &problem{Title: "Service " + d.name + " " + what, Text: d.about(t), Hint: hint}
+		}
+	}
+	return nil
+}
+
+// deaf reports whether a task runs, but has closed the ports that it listened on.
+func deaf(t *shoalv1.Task) bool {
+	return inState(t, spec.TaskRunning) && strings.HasPrefix(t.Status.Message, spec.NotListening)
+}
+
+func (d diagnosis) nodeFault() *problem {
+	if len(d.Faults) == 0 {
+		return nil
+	}
+	var on []string
+	for _, f := range d.Faults {
+		on = append(on, f.Node)
+	}
+	return &problem{Title: "Service " + d.name + " isn't fully set up on " + spec.Few(slices.Compact(on)), Text: sentence(d.Faults[0].Message),
+		Hint: "see 'shoal svc inspect --pretty " + d.name + "'"}
+}
+
+// rolledBack reports a rollback that began when a new replica failed.
+func (d diagnosis) rolledBack() *problem {
+	u := d.GetUpdateStatus()
+	if !strings.HasPrefix(u.GetState(), "rollback") || d.age(u.StartedAtMs) > rolledBackTime || d.PreviousSpec != nil {
+		return nil // a rollback by hand keeps the spec that it replaced
+	}
+	p := &problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs()}
+	if t := d.newest(crashed); t != nil {
+		p.Text = d.about(t)
+	}
+	return p
+}

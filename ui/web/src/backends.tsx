@@ -1,0 +1,62 @@
+// A service's virtual IPs, as the nodes' kernels have them.
+import { count, few } from "./format";
+import { usePoll } from "./hooks";
+import { FromNodes, Section, Table, useSearch } from "./parts";
+import { networkName } from "./store";
+import type { Service } from "./types";
+
+interface Balancer {
+  nodes: string[];
+  network: string;
+  vip: string;
+  open: boolean;
+  backends: { addr: string; task?: string; weight: number }[];
+}
+
+interface Kernels {
+  balancers: Balancer[];
+  unasked: number;
+  missing?: string[];
+}
+
+function balancerRow({ nodes, network, vip, open, backends }: Balancer) {
+  const names = backends.map(
+    ({ task = "unknown task", addr, weight }) => `${task} (${addr}${weight ? "" : ", draining"})`,
+  );
+  return (
+    <tr class={open ? "" : "error"}>
+      <th scope="row">
+        {vip} <small class="dim">{networkName(network)}</small>
+      </th>
+      <td>{few(nodes, 10)}</td>
+      <td class="text">
+        {!open && <b>Refuses connections. </b>}
+        {few(names, 50)}
+      </td>
+    </tr>
+  );
+}
+
+export function Backends({ service }: { service: Service }) {
+  const [node, field] = useSearch("nodes");
+  const answer = usePoll<Kernels>(
+    `/api/services/${service.id}/backends?${new URLSearchParams({ node })}`,
+    `${service.running} ${service.stale}`,
+  );
+  const unasked = answer.value?.unasked ?? 0;
+  return (
+    <Section title="Backends in each node's kernel" tools={field}>
+      <FromNodes answer={answer}>
+        {({ balancers }) => (
+          <Table
+            head={["Virtual IP", "Nodes that agree", "Backends"]}
+            rows={balancers}
+            row={balancerRow}
+            empty="None of these nodes has a virtual IP of this service."
+          />
+        )}
+      </FromNodes>
+      {unasked > 0 && <p class="note">Search to see {count(unasked, "more node")}.</p>}
+    </Section>
+  );
+}

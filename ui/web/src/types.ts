@@ -1,0 +1,85 @@
+// The rows of the live state. ui/rows.go, ui/problems.go and ui/feed.go define them.
+
+export interface Node {
+  id: string;
+  name: string;
+  role: string;
+  leader?: boolean;
+  status: string;
+  availability: string;
+  message?: string;
+  addr?: string;
+  cpus?: number;
+  memory?: number;
+  build?: string;
+}
+
+export interface Service {
+  id: string;
+  name: string;
+  mode: string;
+  want: number;
+  running: number;
+  stale?: number;
+  done?: number;
+  image?: string;
+  ports?: string[];
+  networks?: string[];
+  update?: { state: string; message?: string; at: number };
+  problem?: Problem;
+  guarded?: boolean;
+  version: number;
+}
+
+export interface Task {
+  id: string;
+  name: string;
+  service?: string;
+  slot?: number;
+  node?: string;
+  state: string;
+  want?: string;
+  message?: string;
+  at: number;
+  health?: string;
+  paused?: boolean;
+  deaf?: boolean;
+  failed?: { count: number; at: number; node?: string; state: string; message?: string };
+}
+
+export interface Network {
+  id: string;
+  name: string;
+  driver: string;
+  subnets?: string[];
+  internal?: boolean;
+  encrypted?: boolean;
+  deny?: boolean;
+  isolated?: boolean;
+}
+
+export interface ClusterEvent {
+  id: string;
+  at: number;
+  order: number;
+  type: string;
+  action: string;
+  name: string;
+  attributes?: Record<string, string>;
+}
+
+export interface Problem {
+  level: "error" | "warn";
+  title: string;
+  text?: string;
+  hint?: string;
+  service?: string;
+  nodes?: string[];
+}
+
+export interface Meta {
+  cluster?: { node: string };
+  managers?: { error?: string; since?: number };
+  problems?: { total: number; list: Problem[] };
+  examined?: number;
+}

@@ -1,0 +1,65 @@
+// The page of 1,000 nodes and 10,000 services, some with markup in every text. TestBrowser in
+// ui/browser_test.go fakes that cluster.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { button, fitsTelephone, go, open, picture, section, sees } from "./browser.mjs";
+
+const { SHOAL_PAGE, SHOAL_MARKUP } = process.env;
+const page = await open(SHOAL_PAGE);
+
+/** Checks that the markup is text in these sections, and that the page has an end. */
+async function check(...sections) {
+  for (const name of sections) await sees(section(page, name), SHOAL_MARKUP);
+  assert.equal(await page.locator("main :is(img, script), a[href]:not([href^='#/'])").count(), 0);
+  assert.ok((await page.locator("*").count()) < 3000);
+  await fitsTelephone(page);
+}
+
+test("a lost rack is one problem, and search finds one service of 10,000", async () => {
+  await sees(page, "50 nodes are down");
+  await sees(page, "950 of 1,000");
+  await check("What is wrong", "What runs where");
+  const grid = section(page, "What runs where");
+  await button(grid, "Next").click();
+  await sees(grid, "31–60 of 10,000");
+  await grid.getByRole("searchbox").fill("service9876");
+  await sees(grid, "service9876");
+  assert.equal(await grid.locator("tbody tr").count(), 1);
+  await grid.getByRole("searchbox").fill("");
+  await picture(page, "large");
+});
+
+test("a service", async () => {
+  await go(page, "Overview", SHOAL_MARKUP);
+  await sees(page, "950 connections"); // one on each node that is up
+  await sees(page, "Search to see 900 more nodes.");
+  await check("Update", "Replicas", "Backends", "Logs", "Who connects", "events");
+  await section(page, "Backends").getByRole("searchbox").fill("node949");
+  await sees(section(page, "Backends"), /^node949$/);
+  await button(page, "Restart…").click();
+  await sees(page.locator("dialog"), SHOAL_MARKUP);
+  await check();
+  await button(page, "Cancel").click();
+});
+
+test("nodes", async () => {
+  await go(page, "Nodes");
+  await sees(page, "1–48 of 1,000");
+  await check();
+  await page.getByRole("searchbox").fill("<img");
+  await check("nodes");
+  await page.locator(".tiles a").click();
+  await check("Tasks");
+});
+
+test("networks, events, and addresses that lead nowhere", async () => {
+  await go(page, "Networks");
+  for (const field of ["From", "To"]) await page.getByLabel(field, { exact: true }).fill("<img src=x>");
+  await button(page, "Trace").click();
+  await sees(page.getByRole("alert"), "<img src=x>");
+  await check("Who can reach", "Who connects", "Dropped");
+  await go(page, "Events");
+  await check("events");
+  await page.evaluate(() => (location.hash = "#/services/%<img src=x>"));
+  await sees(page, "There is no such service.");
+});
