@@ -19,7 +19,7 @@ const (
 	// with findings first, so that these disappear soon after they are mended.
 	examineRate  = 10
 	examineEvery = 5 * time.Second // one node, at most
-	examineWait  = 15 * time.Second
+	examineWait  = 10 * time.Second
 	maxFindings  = 50 // of one node
 	// The checks of all objects run at most so often, and for one part in objectsShare of the time.
 	objectsEvery = 20 * time.Second
@@ -30,6 +30,11 @@ type check = shoalv1.DoctorResponse_Check
 
 // objectChecks are about the managers' lists, and so the same on every manager.
 var objectChecks = []string{"names", "rules"}
+
+// unreachable is the finding about a ready node that doesn't answer.
+var unreachable = &check{Name: "agent", Status: levelWarn,
+	Message: "the agent doesn't answer this manager, so logs, exec and doctor's findings are missing",
+	Hint:    "run 'shoal doctor' there, and open its control port (2377/tcp by default) to the managers"}
 
 // patient is a node that doctor examines.
 type patient struct {
@@ -107,6 +112,8 @@ func (e *examiner) examine(ctx context.Context, p *patient) {
 	defer e.mu.Unlock()
 	if p.busy, p.answered, p.checks = false, err == nil, nil; err == nil {
 		p.checks = slices.Clone(client.ByCause(resp.Msg.Checks)[:min(len(resp.Msg.Checks), maxFindings)])
+	} else if code := connect.CodeOf(err); code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
+		p.checks = []*check{unreachable}
 	}
 }
 

@@ -98,9 +98,16 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, re
 	if i := slices.IndexFunc(found, func(f finding) bool { return f.Name == "paths" }); i >= 0 {
 		port = cmp.Or(portIn(neededPort, found[i].Hint), port)
 	}
-	rules := map[string][]finding{}
+	rules, cutOff := map[string][]finding{}, map[string]bool{}
 	for _, f := range found {
-		if f.Name == "firewall" && broken[f.node] != nil && portIn(blockedPort, f.Message) == port {
+		// Nodes that exchange no packets at all take each other for down.
+		silent := slices.DeleteFunc(namedIn(f.Message), func(o string) bool { return !ready[o] })
+		if (f.Name == "gossip" || f.Name == "managers") && f.Status == levelWarn && len(silent) > 0 &&
+			!slices.ContainsFunc(silent, func(o string) bool { return !slices.Contains(broken[f.node], o) }) {
+			for _, name := range append(silent, f.node) {
+				cutOff[name] = true
+			}
+		} else if f.Name == "firewall" && broken[f.node] != nil && portIn(blockedPort, f.Message) == port {
 			rules[f.node] = append(rules[f.node], f)
 		} else if f.Name != "paths" {
 			rest = append(rest, f)
@@ -117,6 +124,14 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, re
 		p := problem{Level: levelError, Nodes: []string{name}, rank: rankPath, Title: "The overlay network (VXLAN) to " + name + " is blocked",
 			Text: fmt.Sprintf("Traffic between its tasks and those on %s is lost.", spec.Few(broken[name])),
 			Hint: "open " + port + "/udp in both directions, in the firewalls of the nodes and of the network"}
+		if others := broken[name]; len(others) == 1 && rules[name] == nil {
+			p.Title, p.Text = "The overlay network (VXLAN) between "+name+" and "+others[0]+" is blocked", "Traffic between their tasks is lost."
+			p.Nodes = append(p.Nodes, others[0])
+		}
+		if cutOff[name] {
+			p.Title = name + " is cut off from " + spec.Few(broken[name])
+			p.Hint = "check the network and the firewalls between them; 'shoal doctor' on " + name + " names the ports"
+		}
 		if r := rules[name]; r != nil {
 			p.Title = "A firewall on " + name + " blocks the overlay network"
 			p.Text += " A rule drops VXLAN, port " + port + "/udp."
@@ -135,7 +150,11 @@ func withoutEffects(nodes []*shoalv1.NodeInfo, found []finding) []finding {
 		status[n.Name] = n.Status
 	}
 	blocked := map[[2]string]bool{} // node and port
+	named := map[string]bool{}
 	for _, f := range found {
+		for _, name := range namedIn(f.Message) {
+			named[name] = true
+		}
 		if port := portIn(blockedPort, f.Message); f.Name == "firewall" && port != "" {
 			blocked[[2]string{f.node, port}] = true
 		}
@@ -146,6 +165,9 @@ func withoutEffects(nodes []*shoalv1.NodeInfo, found []finding) []finding {
 		}
 	}
 	return slices.DeleteFunc(found, func(f finding) bool {
+		if f.check == unreachable {
+			return named[f.node] || len(nodes) == 0
+		}
 		if !slices.Contains(aboutOthers, f.Name) || f.Name == "managers" && f.Status == levelError {
 			return false
 		}
@@ -190,6 +212,9 @@ func doctorProblems(found []finding) []problem {
 		case f.node == "" || slices.Contains(aboutOthers, f.Name):
 			p.Title, p.Text = headline(strings.ReplaceAll(f.Message, "this node", f.node))
 			p.Title, p.Nodes = capital(p.Title), namedIn(f.Message)
+			if f.node != "" {
+				p.Text = strings.TrimSpace(p.Text + " Seen from " + spec.Few(on) + ".")
+			}
 		default:
 			p.Title, p.Text = headline(f.Message)
 			where := strings.Join(on, ", ")
@@ -197,6 +222,9 @@ func doctorProblems(found []finding) []problem {
 				where, p.Text = fmt.Sprint(len(on), " nodes"), strings.TrimSpace(p.Text+" On "+spec.Few(on)+".")
 			}
 			p.Title, p.Nodes = where+": "+p.Title, on
+			if port := portIn(blockedPort, f.Message); f.Name == "firewall" && port != "" {
+				p.Title, p.Text = "A firewall on "+where+" blocks port "+port, sentence(f.Message)
+			}
 		}
 		if f.Name == "managers" {
 			p.rank = rankManagers

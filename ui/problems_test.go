@@ -24,6 +24,8 @@ func TestServiceProblem(t *testing.T) {
 	up, crash := in(spec.TaskRunning, ""), in(spec.TaskFailed, "exit status 1")
 	corrected, fresh := in(spec.TaskFailed, ""), in(spec.TaskStarting, "")
 	corrected.Revision, fresh.CreatedMs = 9, time.Now().UnixMilli()
+	unpulled := in(spec.TaskFailed, "node n1: image x:1: not found")
+	unpulled.Spec.Container = &shoalv1.Container{Image: "x:1"}
 	for i, c := range []struct {
 		running int32
 		tasks   tasks
@@ -36,6 +38,8 @@ func TestServiceProblem(t *testing.T) {
 		{0, tasks{crash}, "Service web crashed"},
 		{0, tasks{in(spec.TaskComplete, "")}, "Service web exits instead of running"},
 		{0, tasks{in(spec.TaskRejected, "no such file")}, "Service web can't start"},
+		{0, tasks{in(spec.TaskFailed, "exec /x: no such file")}, "Service web can't start"},
+		{0, tasks{unpulled}, "Service web can't get its image"},
 		{0, tasks{in(spec.TaskStarting, "")}, "Service web is slow to start"},
 		{1, tasks{in(spec.TaskRunning, spec.NotListening)}, "Service web has stopped listening"},
 		{1, tasks{up, in(spec.TaskPending, "no node has room")}, "Service web has no node to run on"},
@@ -66,6 +70,19 @@ func TestNodeProblems(t *testing.T) {
 	}
 	if want := []string{"Node d is down", "The overlay network (VXLAN) to c is blocked", "b: the disk is full", "3 nodes: control groups are incomplete"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestPartition checks that nodes that take each other for down aren't reported as down.
+func TestPartition(t *testing.T) {
+	nodes := []*shoalv1.NodeInfo{node("a"), node("b"), node("c")}
+	nodes[0].Unreached, nodes[1].Unreached = []string{"b"}, []string{"a"}
+	got := nodeProblems(nodes, []finding{
+		{"a", &check{Name: "gossip", Status: levelWarn, Message: "no response from b (192.0.2.2), so tasks move"}},
+		{"b", &check{Name: "managers", Status: levelWarn, Message: "1 of 3 managers down: a (192.0.2.1)"}},
+		{"c", unreachable}})
+	if len(got) != 2 || got[0].Title != "a is cut off from b" || got[1].Title != "c: the agent doesn't answer this manager" {
+		t.Errorf("got %+v", got)
 	}
 }
 

@@ -103,7 +103,7 @@ func (d diagnosis) unplaced() *problem {
 	t := d.newest(func(t *shoalv1.Task) bool {
 		pausing := t.NotBeforeMs > t.GetStatus().GetAtMs() // before a restart
 		return wanted(t) && inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
-			(strings.HasPrefix(t.Status.Message, "no ") || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart)
+			(noNode.MatchString(t.Status.Message) || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart)
 	})
 	if t == nil {
 		return nil
@@ -111,7 +111,9 @@ func (d diagnosis) unplaced() *problem {
 	return &problem{Title: "Service " + d.name + " has no node to run on", Text: sentence(t.Status.Message), Hint: d.placementHint(t.Status.Message)}
 }
 
+// The scheduler's reasons for a replica to wait.
 var (
+	noNode          = regexp.MustCompile(`^(no|\d+) node`)
 	unmetLabel      = regexp.MustCompile(`matches constraint node\.labels\.([\w./-]+) ?== ?([\w./-]+)$`)
 	unmetConstraint = regexp.MustCompile(`matches constraint ([\w./=-]+)$`)
 )
@@ -162,12 +164,12 @@ func (d diagnosis) failing() *problem {
 	switch {
 	case strings.Contains(t.Status.Message, spec.Unhealthy):
 		p.Title += " fails its health check"
-	case inState(t, spec.TaskRejected):
+	case t.GetSpec().GetContainer().GetImage() != "" && strings.Contains(t.Status.Message, "image "):
+		p.Title += " can't get its image"
+		p.Hint = "check the registry, or set another image with 'shoal svc update --image IMAGE " + d.name + "'"
+	case inState(t, spec.TaskRejected) || strings.HasPrefix(t.Status.Message, "exec "):
 		p.Title += " can't start"
-		p.Hint = "correct it with 'shoal svc update " + d.name + "'"
-		if t.GetSpec().GetContainer().GetImage() != "" && strings.Contains(t.Status.Message, "image") {
-			p.Hint = "set an image that exists with 'shoal svc update --image IMAGE " + d.name + "'"
-		}
+		p.Hint = "check its program and settings with 'shoal svc inspect --pretty " + d.name + "'"
 	case strings.Contains(t.Status.Message, "out of memory"):
 		p.Title += " runs out of memory"
 		p.Hint = "give it more with 'shoal svc update --limit-memory SIZE " + d.name + "'"

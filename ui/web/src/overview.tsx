@@ -1,5 +1,5 @@
 // The first page: what is wrong, and what runs where.
-import { search } from "./format";
+import { few, search } from "./format";
 import { useEventValue } from "./hooks";
 import { NodeLabel, NodeTiles } from "./nodes";
 import { Section, Table, useSearch, WithCommands } from "./parts";
@@ -19,6 +19,7 @@ function useColumns(): Node[] {
 function ServiceRow({ service, columns }: { service: Service; columns: Node[] }) {
   const tasks = tasksOfService(service.id);
   const elsewhere = tasks.filter((task) => !columns.some((node) => node.id === placeOf(task)));
+  const hosts = new Set(tasks.map((task) => nodeName(placeOf(task))));
   const why = trouble(tasks);
   const update = service.update?.state.endsWith("completed") ? "" : updateWords(service);
   return (
@@ -39,7 +40,8 @@ function ServiceRow({ service, columns }: { service: Service; columns: Node[] })
           {isJob(service) ? (service.done ?? 0) : service.running} of {service.want}
           {isJob(service) && " done"}
         </span>{" "}
-        <Squares tasks={elsewhere} />
+        <Squares tasks={elsewhere} />{" "}
+        {columns.length === 0 && <small class="dim">{few([...hosts], 5)}</small>}
       </td>
       {columns.map((node) => (
         <td key={node.id} class={node.status === "down" ? "down" : ""}>
@@ -69,7 +71,7 @@ function Grid({ columns }: { columns: Node[] }) {
       <Table
         key={query}
         class="grid"
-        size={30}
+        size={20}
         head={["Service", "Replicas", ...columns.map((node) => <NodeLabel node={node} />)]}
         rows={services}
         row={(service) => <ServiceRow key={service.id} service={service} columns={columns} />}

@@ -2,7 +2,7 @@
 // ui/browser_test.go fakes that cluster.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { button, fitsTelephone, go, open, picture, section, sees } from "./browser.mjs";
+import { button, fitsTelephone, go, open, section, sees } from "./browser.mjs";
 
 const { SHOAL_PAGE, SHOAL_MARKUP } = process.env;
 const page = await open(SHOAL_PAGE);
@@ -21,12 +21,11 @@ test("a lost rack is one problem, and search finds one service of 10,000", async
   await check("What is wrong", "What runs where");
   const grid = section(page, "What runs where");
   await button(grid, "Next").click();
-  await sees(grid, "31–60 of 10,000");
+  await sees(grid, "21–40 of 10,000");
   await grid.getByRole("searchbox").fill("service9876");
   await sees(grid, "service9876");
   assert.equal(await grid.locator("tbody tr").count(), 1);
   await grid.getByRole("searchbox").fill("");
-  await picture(page, "large");
 });
 
 test("a service", async () => {
