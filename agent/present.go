@@ -12,7 +12,13 @@ import (
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
+
+	"github.com/shoalnet/shoal/internal/sleep"
 )
+
+// echoAfter is how long present waits for a connection before it asks for an echo. The socket for
+// an echo gets a copy of every other echo, too.
+const echoAfter = 20 * time.Millisecond
 
 // present implements gossip.Config's Present. It asks for a TCP connection, and for an
 // echo: a machine on which no agent works may answer but one of them. Its kernel refuses
@@ -23,8 +29,8 @@ func present(ctx context.Context, addr netip.AddrPort) bool {
 	defer cancel()
 	asks := []func(context.Context, netip.AddrPort) bool{connects, echoes}
 	answers := make(chan bool, len(asks))
-	for _, ask := range asks {
-		go func() { answers <- ask(ctx, addr) }()
+	for i, ask := range asks {
+		go func() { answers <- sleep.For(ctx, time.Duration(i)*echoAfter) && ask(ctx, addr) }()
 	}
 	there := false
 	for range asks {

@@ -120,6 +120,13 @@ func TestWhatIsKeptIsAsWanted(t *testing.T) {
 					t.Errorf("%s, seed %d: the overlay's want differs, and the changes %b are said not to count", name, seed, c)
 				}
 			}
+			var memo overlay.Memo
+			if memo.Desired(was); !reflect.DeepEqual(memo.Desired(v), overlay.Desired(v)) {
+				t.Errorf("%s, seed %d: the overlay's want depends on the View before", name, seed)
+			}
+			if on := v.ChangedOn(was); !c.In(spec.ChangedSelf|spec.ChangedPeers) && !reflect.DeepEqual(vip.Desired(was).Update(v, on), vip.Desired(v)) {
+				t.Errorf("%s, seed %d: the balancers' want differs on other networks than %v", name, seed, on)
+			}
 			if !c.In(vip.Reads) {
 				kept["vip"]++
 				if !reflect.DeepEqual(vip.Desired(v), vip.Desired(was)) {

@@ -154,9 +154,13 @@ func (s *Server) Serve(ctx context.Context, asker func() *Asker, pc net.PacketCo
 // to what was asked before; then those who asked hear that there is none, and ask again.
 const lastAnswers = 500 * time.Millisecond
 
+// maxQuery is the longest query over UDP, in bytes; longer ones are malformed. A name has at most
+// 255, and each task has a buffer of this size.
+const maxQuery = 4096
+
 // serveUDP takes questions until ctx ends; those that are forwarded go on until fctx does.
 func (s *Server) serveUDP(ctx, fctx context.Context, wg *sync.WaitGroup, who *asking, udp *net.UDPConn) error {
-	in := make([]byte, 65535)
+	in := make([]byte, maxQuery)
 	out := make([]byte, maxUDP)
 	var quick scratch
 	var mine atomic.Int64 // questions being forwarded

@@ -11,6 +11,7 @@ import (
 
 // Zone is what names stand for at one moment. It is never changed once made.
 type Zone struct {
+	listed   []spec.Node         // that nodes was made of
 	networks map[string]*network // by ID
 	nodes    map[string]string   // name in lower case → ID
 	suspect  map[string]bool     // node IDs
@@ -92,15 +93,11 @@ func NewZone(v *spec.View, o ZoneOptions) *Zone { return emptyZone.Update(v, o) 
 // grows with what has changed between the two, apart from one comparison of
 // each endpoint.
 func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
-	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: map[string]string{}, services: v.Services, endpoints: v.Endpoints}
+	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: z.nodeNames(o.Nodes, v.Peers), listed: o.Nodes, services: v.Services, endpoints: v.Endpoints}
 	for _, n := range v.Networks {
 		out.networks[n.ID] = &network{name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets}
 	}
-	for _, n := range o.Nodes {
-		out.nodes[lower(n.Name)] = n.ID
-	}
 	for _, p := range v.Peers {
-		out.nodes[lower(p.Name)] = p.ID
 		if p.Liveness == spec.PeerSuspect {
 			if out.suspect == nil {
 				out.suspect = map[string]bool{}
@@ -168,6 +165,22 @@ func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 		}
 	}
 	out.units, out.names, out.addrs = e.units.done(), e.names.done(), e.addrs.done()
+	return out
+}
+
+// nodeNames returns the IDs of nodes by name. It reuses those of z if the list is the same.
+func (z *Zone) nodeNames(nodes []spec.Node, peers []spec.Peer) map[string]string {
+	if len(nodes) > 0 && len(nodes) == len(z.listed) && &nodes[0] == &z.listed[0] &&
+		!slices.ContainsFunc(peers, func(p spec.Peer) bool { return z.nodes[lower(p.Name)] != p.ID }) {
+		return z.nodes
+	}
+	out := make(map[string]string, len(nodes))
+	for i := range nodes {
+		out[lower(nodes[i].Name)] = nodes[i].ID
+	}
+	for _, p := range peers {
+		out[lower(p.Name)] = p.ID
+	}
 	return out
 }
 

@@ -25,13 +25,17 @@ const Reads = spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks | spec
 //
 // A View that does not know this node's own number or address yet asks for
 // nothing, and for nothing to be removed.
-func Desired(v *spec.View) State {
+func Desired(v *spec.View) State { return new(Memo).Desired(v) }
+
+// Desired returns the same as the function Desired.
+func (m *Memo) Desired(v *spec.View) State {
 	s := State{Overhead: spec.VXLANOverhead(v.Underlay.Addr), UnderlayMTU: v.Underlay.MTU, Owners: map[string]objects.Owner{}, PortOwners: map[string]objects.Owner{}}
 	self, ok := v.Peer(v.Self)
 	if !ok || self.Number < 1 || self.Number > spec.MaxNodes || !v.Underlay.Addr.IsValid() {
 		return s
 	}
 	s.Complete = v.Complete
+	s.Set = objects.Sized[Object](m.objects)
 	s.Owners[""] = objects.Owner{Kind: objects.Node}
 	if len(v.Networks) > 0 {
 		s.Add(Underlay{v.Underlay.Addr})
@@ -48,13 +52,14 @@ func Desired(v *spec.View) State {
 	for _, n := range v.Networks {
 		s.remotes(v, nets[n.ID])
 	}
-	s.members(v)
+	s.members(v, m)
+	m.objects = s.Len()
 	return s
 }
 
 // members lets in what comes from nodes of the cluster. While the View is not
 // complete some of them may be missing in it, and what was let in stays.
-func (s *State) members(v *spec.View) {
+func (s *State) members(v *spec.View, m *Memo) {
 	var vnis []uint32
 	for _, n := range v.Networks {
 		if n.Driver != spec.DriverBridge && !n.Encrypted {
@@ -67,24 +72,20 @@ func (s *State) members(v *spec.View) {
 	if !v.Complete || len(v.Networks) == 0 {
 		return
 	}
-	var peers, agents []string
+	var peers []string
+	var agents []netip.AddrPort
 	for _, p := range v.Peers {
 		// Dead or not: it is for gossip to say whom to send to.
 		if p.Addr.IsValid() && p.Addr.Is4() == v.Underlay.Addr.Is4() {
 			peers = append(peers, p.Addr.String())
 			for _, port := range []int{p.ControlPort, p.GossipPort} {
 				if port > 0 && port <= 65535 {
-					agents = append(agents, netip.AddrPortFrom(p.Addr, uint16(port)).String())
+					agents = append(agents, netip.AddrPortFrom(p.Addr, uint16(port)))
 				}
 			}
 		}
 	}
-	for _, a := range v.Agents {
-		if a.Addr().Is4() == v.Underlay.Addr.Is4() {
-			agents = append(agents, a.String())
-		}
-	}
-	s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: Join(peers), VNIs: Join(vnis), Agents: Join(agents)})
+	s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: Join(peers), VNIs: Join(vnis), Agents: m.agents(v, agents)})
 }
 
 // network is what the parts of Desired share about one network.
@@ -159,8 +160,8 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 	for _, p := range n.Subnets {
 		s.Add(Route{Netns: n.ns, Dst: p, Metric: MetricUnreachable, Type: "unreachable"})
 	}
-	for _, svc := range v.Services {
-		for _, a := range svc.VIPsOn(n.ID) {
+	for i := range v.Services {
+		for _, a := range v.Services[i].VIPsOn(n.ID) {
 			n.taken[a] = true
 		}
 	}
@@ -321,16 +322,16 @@ func (s *State) remotes(v *spec.View, n *network) {
 		return // it is nowhere else
 	}
 	type claim struct {
-		e spec.Endpoint
+		e *spec.Endpoint
 		p spec.Peer
 	}
 	claims := map[netip.Addr]claim{}
 	for i := range len(v.Endpoints) + len(v.Away) {
-		var e spec.Endpoint
+		var e *spec.Endpoint
 		if i < len(v.Endpoints) {
-			e = v.Endpoints[i]
+			e = &v.Endpoints[i]
 		} else {
-			e = v.Away[i-len(v.Endpoints)]
+			e = &v.Away[i-len(v.Endpoints)]
 		}
 		if e.Network != n.ID || e.Node == v.Self {
 			continue
@@ -344,7 +345,7 @@ func (s *State) remotes(v *spec.View, n *network) {
 			if !n.Contains(a) || n.taken[a] {
 				continue
 			}
-			if c, ok := claims[a]; ok && !better(p, e, c.p, c.e) {
+			if c, ok := claims[a]; ok && !better(p, *e, c.p, *c.e) {
 				continue
 			}
 			claims[a] = claim{e, p}
@@ -365,15 +366,19 @@ func (s *State) remotes(v *spec.View, n *network) {
 			}
 		}
 	}
+	hops := map[netip.Addr]bool{}
 	for _, a := range slices.SortedFunc(maps.Keys(claims), netip.Addr.Compare) {
 		p := claims[a].p
 		router, metric := spec.RouterAddr(p.Number), 0
 		if a.Is6() {
 			router, metric = router6(p.Number), metric6
 		}
-		mac := spec.VTEPMAC(p.Number).String()
-		s.Add(Neigh{n.ns, VXLANDev, router, mac})
-		s.Add(FDB{n.ns, mac, reach(v, n.Network, p)})
+		if !hops[router] {
+			hops[router] = true
+			mac := spec.VTEPMAC(p.Number).String()
+			s.Add(Neigh{n.ns, VXLANDev, router, mac})
+			s.Add(FDB{n.ns, mac, reach(v, n.Network, p)})
+		}
 		s.Add(Route{Netns: n.ns, Dst: host(a), Metric: metric, Via: router, Dev: VXLANDev, Src: n.gateway(a.Is6()), Onlink: true,
 			MTU: v.PathMTU(n.Network, p, a.Is6())})
 	}

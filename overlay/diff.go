@@ -84,22 +84,21 @@ func (s State) Resolve(have State) State {
 				*m = 1500 - over
 			}
 		}
-		h := have.Get(k)
 		switch o := o.(type) {
 		case VXLAN:
-			hv, _ := h.(VXLAN)
+			hv, _ := have.Get(k).(VXLAN)
 			auto(&o.MTU, &o.Less, hv.MTU)
 			out.Add(o)
 		case Egress:
-			he, _ := h.(Egress)
+			he, _ := have.Get(k).(Egress)
 			auto(&o.MTU, &o.Less, he.MTU)
 			out.Add(o)
 		case Port:
-			hp, _ := h.(Port)
+			hp, _ := have.Get(k).(Port)
 			auto(&o.MTU, &o.Less, hp.MTU)
 			out.Add(o)
 		case WireGuard:
-			hw, _ := h.(WireGuard)
+			hw, _ := have.Get(k).(WireGuard)
 			auto(&o.MTU, &o.Less, hw.MTU)
 			out.Add(o)
 		}
@@ -139,17 +138,16 @@ func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
 	absent := map[string]bool{}     // task namespaces
 	unwired := map[[2]string]bool{} // devices of tasks without a namespace
 	for k, w := range want.All() {
-		h := have.Get(k)
 		switch w.(type) {
 		case Sandbox:
-			if h == nil {
+			if have.Get(k) == nil {
 				absent[w.place()] = true
 			}
 		case VXLAN, Egress, Port, WireGuard:
 			// Of a device that is absent one end may still have been there to be
 			// seen: the kernel takes the pairs of a deleted namespace apart in its
 			// own time.
-			if h == nil || replaces(w, h) {
+			if h := have.Get(k); h == nil || replaces(w, h) {
 				for _, d := range Devices(w) {
 					lost[d] = true
 				}
@@ -168,6 +166,7 @@ func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
 	}
 
 	var put, del, tell []Object
+	found := 0 // of have's objects, those that are wanted
 	for _, h := range have.All() {
 		if _, ok := h.(Remark); ok {
 			tell = append(tell, h)
@@ -177,15 +176,18 @@ func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
 		if _, ok := w.(Sandbox); !ok && absent[w.place()] {
 			continue
 		}
-		if dev, ok := w.Key().(deviceKey); ok && unwired[[2]string{dev.netns, dev.dev}] || unwired[[2]string{w.place(), w.device()}] {
+		if dev, ok := k.(deviceKey); ok && unwired[[2]string{dev.netns, dev.dev}] || unwired[[2]string{w.place(), w.device()}] {
 			continue
 		}
 		h := have.Get(k)
+		if h != nil {
+			found++
+		}
 		if h == nil || h != w || lost[[2]string{w.place(), w.device()}] {
 			put = append(put, w)
 		}
 	}
-	if want.Complete {
+	if want.Complete && found < have.Len() {
 		gone := map[[2]string]bool{}
 		for k, h := range have.All() {
 			if want.Get(k) == nil {

@@ -28,6 +28,7 @@ type Credentials struct {
 	chain [][]byte          // own certificate first; empty: none yet
 	leaf  *x509.Certificate // of chain
 	roots []*x509.Certificate
+	root  string    // digest of the one that signed leaf
 	since time.Time // when the certificate was set, with the monotonic clock
 	renew float64   // when to renew, as a part of its life; see RenewAt
 	// How often something was set, and how often it had been when it was last read or
@@ -158,6 +159,12 @@ func (c *Credentials) Set(chain, roots [][]byte) error {
 		c.since, c.renew = time.Now(), RenewAt(rand.Float64())
 	}
 	c.chain, c.leaf, c.roots = slices.Clone(chain), leaf, rs
+	c.root = ""
+	for _, r := range rs {
+		if leaf.CheckSignatureFrom(r) == nil {
+			c.root = Digest(r.Raw)
+		}
+	}
 	c.sets++
 	return nil
 }
@@ -233,13 +240,9 @@ func (c *Credentials) Info() (Info, bool) {
 	if err != nil {
 		return Info{}, false // Set takes none such
 	}
-	out := Info{Subject: s, From: c.leaf.NotBefore.Add(backdate), Until: c.leaf.NotAfter}
+	out := Info{Subject: s, From: c.leaf.NotBefore.Add(backdate), Until: c.leaf.NotAfter, Root: c.root}
 	for _, r := range c.roots {
-		d := Digest(r.Raw)
-		out.Roots = append(out.Roots, d)
-		if c.leaf.CheckSignatureFrom(r) == nil {
-			out.Root = d
-		}
+		out.Roots = append(out.Roots, Digest(r.Raw))
 	}
 	return out, true
 }

@@ -99,8 +99,9 @@ const (
 	backoffMax = 10 * time.Second
 	// cryAfter is for how long an object fails before the log calls it an error:
 	// some seven tries.
-	cryAfter  = 10 * time.Second
-	costShare = 20 // observing takes at most 1/costShare of the time
+	cryAfter   = 10 * time.Second
+	sweepEvery = 10 * time.Second // between looks for objects to forget
+	costShare  = 20               // observing takes at most 1/costShare of the time
 )
 
 // Pass tells what one pass did.
@@ -165,6 +166,8 @@ type Loop[W, H any] struct {
 	applied uint64 // newest generation that a clean pass worked on
 	last    Pass
 	objects map[string]*object
+	failing bool      // an object may have failed
+	swept   time.Time // when old objects were last forgotten
 	remarks []string
 }
 
@@ -261,6 +264,9 @@ func (l *Loop[W, H]) Status() []ObjectStatus {
 func (l *Loop[W, H]) Failed() []ObjectStatus {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.failing {
+		return nil
+	}
 	var out []ObjectStatus
 	for _, o := range l.objects {
 		if o.Phase == Failed {
@@ -439,6 +445,9 @@ func (l *Loop[W, H]) pass(ctx context.Context) time.Duration {
 	l.last = p
 	if p.Clean() {
 		l.applied = gen
+	}
+	if p.Clean() && (l.failing || start.Sub(l.swept) > sweepEvery) {
+		l.failing, l.swept = false, start
 		for k, o := range l.objects {
 			// What a clean pass did not need to touch is in order again, or
 			// no longer wanted.
@@ -446,6 +455,8 @@ func (l *Loop[W, H]) pass(ctx context.Context) time.Duration {
 				delete(l.objects, k)
 			} else if o.Phase == Done && time.Since(o.Since) > time.Minute {
 				delete(l.objects, k)
+			} else if o.Phase == Failed {
+				l.failing = true
 			}
 		}
 	}
@@ -514,6 +525,7 @@ func statusOf(op Op) ObjectStatus {
 func (l *Loop[W, H]) note(of ObjectStatus, err error, now time.Time) time.Duration {
 	name, op := of.Object, of.Op
 	l.mu.Lock()
+	l.failing = l.failing || err != nil
 	o := l.objects[name]
 	if o == nil {
 		o = &object{ObjectStatus: ObjectStatus{Object: name}}

@@ -1,8 +1,10 @@
 package spec
 
 import (
-	"reflect"
+	"cmp"
+	"net/netip"
 	"slices"
+	"strings"
 )
 
 // Change is in which parts two Views differ.
@@ -11,7 +13,7 @@ type Change uint
 // Parts of a View.
 const (
 	ChangedSelf      Change = 1 << iota // Self, Instance, Complete, Underlay or Encryption
-	ChangedPeers                        // or Agents or Labels
+	ChangedPeers                        // or Agents, Entries or Labels
 	ChangedNetworks                     // which there are, or a Version
 	ChangedServices                     // which there are, or a Version
 	ChangedEndpoints                    // but for their State; or Away
@@ -37,7 +39,8 @@ func (v *View) Changes(was *View) Change {
 		v.Encryption != was.Encryption || v.EncryptAll != was.EncryptAll || v.Level != was.Level {
 		c |= ChangedSelf
 	}
-	if !slices.Equal(v.Peers, was.Peers) || !slices.Equal(v.Agents, was.Agents) || !v.Labels.Equal(was.Labels) {
+	if !slices.Equal(v.Peers, was.Peers) || !equal(v.Agents, was.Agents, func(a, b *netip.AddrPort) bool { return *a == *b }) ||
+		!slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) {
 		c |= ChangedPeers
 	}
 	if !equal(v.Networks, was.Networks, func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }) {
@@ -60,10 +63,63 @@ func (v *View) Changes(was *View) Change {
 	if !equal(v.Away, was.Away, func(a, b *Endpoint) bool { return a.Equal(*b) }) {
 		c |= ChangedEndpoints
 	}
-	if !equal(v.Sandboxes, was.Sandboxes, func(a, b *Sandbox) bool { return reflect.DeepEqual(a, b) }) {
+	if !equal(v.Sandboxes, was.Sandboxes, (*Sandbox).equal) {
 		c |= ChangedSandboxes
 	}
 	return c
+}
+
+// ChangedOn returns the IDs of the networks on which two Views differ: in the network itself, its
+// services or its endpoints. It has the same condition as Changes.
+func (v *View) ChangedOn(was *View) map[string]bool {
+	networks, services := map[string]bool{}, map[string]bool{}
+	differing(v.Networks, was.Networks, func(a, b *Network) int { return strings.Compare(a.ID, b.ID) },
+		func(a, b *Network) bool { return a.Version == b.Version }, func(n *Network) { networks[n.ID] = true })
+	differing(v.Services, was.Services, func(a, b *Service) int { return strings.Compare(a.ID, b.ID) },
+		func(a, b *Service) bool { return a.Version == b.Version }, func(s *Service) {
+			services[s.ID] = true
+			for _, a := range s.Spec.Networks {
+				networks[a.Network] = true
+			}
+		})
+	differing(v.Endpoints, was.Endpoints, func(a, b *Endpoint) int {
+		return cmp.Or(strings.Compare(a.Task, b.Task), strings.Compare(a.Network, b.Network))
+	},
+		func(a, b *Endpoint) bool { return a.State == b.State && a.equalButState(b) }, func(e *Endpoint) { networks[e.Network] = true })
+	for i := range v.Endpoints { // one may be on a network that its service has left
+		if e := &v.Endpoints[i]; services[e.Service] {
+			networks[e.Network] = true
+		}
+	}
+	return networks
+}
+
+// differing calls found for each element of two sorted lists that the other lacks, or has otherwise.
+func differing[T any](a, b []T, order func(a, b *T) int, same func(a, b *T) bool, found func(*T)) {
+	for len(a) > 0 || len(b) > 0 {
+		switch {
+		case len(b) == 0 || len(a) > 0 && order(&a[0], &b[0]) < 0:
+			found(&a[0])
+			a = a[1:]
+		case len(a) == 0 || order(&a[0], &b[0]) > 0:
+			found(&b[0])
+			b = b[1:]
+		default:
+			if !same(&a[0], &b[0]) {
+				found(&a[0])
+				found(&b[0])
+			}
+			a, b = a[1:], b[1:]
+		}
+	}
+}
+
+func (s *Sandbox) equal(o *Sandbox) bool {
+	return s.Foreign == o.Foreign && s.Task == o.Task && s.Service == o.Service && s.Name == o.Name && s.Netns == o.Netns && s.DNSPort == o.DNSPort &&
+		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
+		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
+			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases)
+	})
 }
 
 // equal is slices.EqualFunc without copies of what is compared.

@@ -159,7 +159,11 @@ type View struct {
 	Encryption Encryption
 	EncryptAll bool
 
-	Peers []Peer // by ID
+	// Peers are by ID. In a large cluster they are only the nodes that this one shares a network
+	// with. Entries has the IDs of the other ready nodes then, if a service with a published port
+	// prefers near replicas: its clients enter there, too.
+	Peers   []Peer
+	Entries []string
 	// Agents are where nodes' agents listen as the managers have it: gossip may
 	// know only some of the nodes.
 	Agents []netip.AddrPort

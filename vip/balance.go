@@ -153,6 +153,9 @@ func (c *chooser) clients(s *spec.Service) map[string]int {
 				out[p.ID]++
 			}
 		}
+		for _, id := range c.v.Entries {
+			out[id]++
+		}
 	}
 	return out
 }

@@ -183,10 +183,18 @@ const Reads = spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks | spec
 //
 // If two endpoints claim one address (an old record beside its successor), the
 // more willing one counts.
-func Desired(v *spec.View) State {
+func Desired(v *spec.View) State { return State{}.Update(v, nil) }
+
+// Update returns Desired of a View that differs from the one that s was made of only on some
+// networks.
+func (s State) Update(v *spec.View, changed map[string]bool) State {
 	st := State{Complete: v.Complete}
 	for _, n := range v.Networks {
-		st.Networks = append(st.Networks, desiredNetwork(v, n))
+		want, ok := s.Network(n.ID)
+		if !ok || changed[n.ID] {
+			want = desiredNetwork(v, n)
+		}
+		st.Networks = append(st.Networks, want)
 	}
 	slices.SortFunc(st.Networks, func(a, b Network) int { return strings.Compare(a.ID, b.ID) })
 	return st
@@ -207,7 +215,8 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 		Subnets: slices.Clone(n.Subnets), Gateways: slices.Clone(n.Gateways)}
 
 	vips, services := map[netip.Addr]bool{}, map[string]bool{}
-	for _, s := range v.Services {
+	for i := range v.Services {
+		s := &v.Services[i]
 		services[s.ID] = true
 		if s.Spec.EndpointMode != spec.EndpointModeVIP {
 			continue
@@ -219,7 +228,8 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 
 	wills := map[string]*replicas{} // by service ID
 	locals, orphans, claimed := map[netip.Addr]bool{}, map[netip.Addr]bool{}, map[netip.Addr]bool{}
-	for _, e := range v.Endpoints {
+	for i := range v.Endpoints {
+		e := &v.Endpoints[i]
 		if e.Network != n.ID {
 			continue
 		}

@@ -39,6 +39,9 @@ type Keyed interface{ Key() any }
 // objects; see Copy.
 type Set[O Keyed] struct{ by map[any]O }
 
+// Sized returns an empty Set with room for n objects.
+func Sized[O Keyed](n int) Set[O] { return Set[O]{make(map[any]O, n)} }
+
 // Add adds an object. It replaces one with the same key.
 func (s *Set[O]) Add(o O) {
 	if s.by == nil {
@@ -68,9 +71,10 @@ func (s Set[O]) Each(fn func(O)) {
 
 // Copy returns a Set with the same objects that can be changed on its own.
 func (s Set[O]) Copy() Set[O] {
-	by := make(map[any]O, len(s.by))
-	maps.Copy(by, s.by)
-	return Set[O]{by}
+	if s.by == nil {
+		return Sized[O](0)
+	}
+	return Set[O]{maps.Clone(s.by)}
 }
 
 // Same reports whether two Sets share their objects.
