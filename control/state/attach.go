@@ -77,7 +77,7 @@ func (s *State) CheckAttachedName(node, network, name string, t spec.TaskSpec) (
 		return false, &NotFoundError{"network", network}
 	}
 	worker := s.RoleOf(node) != spec.RoleManager
-	for _, v := range s.services {
+	for _, v := range w.services {
 		if v.removed || !v.On(network) || !v.hasName(network, name) {
 			continue
 		}

@@ -60,7 +60,7 @@ func (s *State) bindTask(t *task) {
 // bindService updates all backends after a service was created, changed or removed.
 func (s *State) bindService(v *service) {
 	if v.Spec.Attaches() {
-		s.bindAll(attachedOf(s.tasks))
+		s.bindAll(attachedOf(s.standalone))
 	}
 }
 
@@ -130,7 +130,7 @@ func (s *State) backends(v *service) []*task {
 	if !v.Spec.Attaches() {
 		return nil
 	}
-	return slices.DeleteFunc(attachedOf(s.tasks), func(t *task) bool { return !t.Backs(v.ID) })
+	return slices.DeleteFunc(attachedOf(s.standalone), func(t *task) bool { return !t.Backs(v.ID) })
 }
 
 // Overlap is a container that a service selects, and that is the backend of an older service.
@@ -143,7 +143,7 @@ func (s *State) Overlaps(serviceID string) []Overlap {
 		return nil
 	}
 	var out []Overlap
-	for _, t := range attachedOf(s.tasks) {
+	for _, t := range attachedOf(s.standalone) {
 		for _, a := range t.Attachments {
 			if other := s.services[a.Service]; other != nil && other != v && v.On(a.Network) && s.selects(v.Spec, t.Node, t.Spec) {
 				out = append(out, Overlap{s.nodeName(t.Node), t.Name, other.Spec.Name})

@@ -1,34 +1,59 @@
 package state
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/shoalnet/shoal/spec"
 )
 
-// touch notes that the services on networks have changed, for the nodes that have tasks
-// there. It looks at all tasks: what it would take to know a network's nodes changes far more
-// often than services do.
+// This file finds the nodes that a change concerns, without looking at the others.
+
+// mark notes a change that a node must hear of at once.
+func (s *State) mark(n *node) {
+	if n.changed != s.index {
+		n.changed = s.index
+		s.marked = append(s.marked, n.ID)
+	}
+}
+
+// markNetwork marks the nodes that have a network.
+func (s *State) markNetwork(w *network) {
+	if w.published > 0 {
+		s.changed = s.index
+		return
+	}
+	s.markHosts(w)
+}
+
+func (s *State) markHosts(w *network) {
+	for _, n := range w.hosts {
+		s.mark(n)
+	}
+}
+
+// touch notes that the services on networks have changed.
 func (s *State) touch(as []spec.NetworkAttachment) {
-	has := func(id string) bool {
-		return slices.ContainsFunc(as, func(a spec.NetworkAttachment) bool { return a.Network == id })
-	}
-	for _, v := range s.published {
-		if has(v.Ingress) { // every node has that network
-			s.changed = s.index
-			return
+	for _, a := range as {
+		if w := s.networks[a.Network]; w != nil {
+			s.markNetwork(w)
 		}
 	}
-	for _, n := range s.nodes {
-		if n.changed == s.index {
-			continue
-		}
-		for _, t := range n.tasks {
-			if t.holds() && slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool { return has(a.Network) }) {
-				n.changed = s.index
-				break
-			}
-		}
+}
+
+// relist notes that a node has joined, or that its record has changed. The nodes that share a
+// network with it must hear of that at once. The others need it only in their list of nodes.
+func (s *State) relist(n *node) {
+	s.listed = s.index
+	s.mark(n)
+	if n.Role == spec.RoleManager {
+		s.changed = s.index
+	}
+	for id := range n.networks {
+		s.markNetwork(s.networks[id])
+	}
+	for id := range s.everywhere {
+		s.markHosts(s.networks[id])
 	}
 }
 
@@ -36,55 +61,62 @@ func (s *State) touch(as []spec.NetworkAttachment) {
 // 0 for an unknown one. It is cheap: ask it after each command, and build an Assignment when
 // it has grown.
 func (s *State) AssignmentIndex(nodeID string) uint64 {
+	if i := s.UrgentIndex(nodeID); i > 0 {
+		return max(i, s.listed)
+	}
+	return 0
+}
+
+// UrgentIndex is AssignmentIndex without the changes of nodes that share no network with the
+// node.
+func (s *State) UrgentIndex(nodeID string) uint64 {
 	if n := s.nodes[nodeID]; n != nil {
 		return max(s.changed, n.changed)
 	}
 	return 0
 }
 
-// Concerned lists the nodes whose assignments have changed at an index or since, by name,
-// then ID.
+// Effect tells whose assignments the last command has changed.
+type Effect struct {
+	All    bool     // the UrgentIndex of all nodes
+	Nodes  []string // the UrgentIndex of these; valid until the next command
+	Listed bool     // the list of nodes
+}
+
+// Effect returns the Effect of the last command.
+func (s *State) Effect() Effect {
+	return Effect{All: s.changed == s.index, Nodes: s.marked, Listed: s.listed == s.index}
+}
+
+// Concerned lists the nodes whose UrgentIndex has reached an index, by name, then ID.
 func (s *State) Concerned(index uint64) []spec.Node {
-	if s.changed >= index {
-		return s.Nodes()
+	return s.concerned(s.nodes, index, func(string) bool { return true })
+}
+
+// Awaited lists the nodes that the last change of a service concerns and for whose ID behind is
+// true, by name, then ID.
+func (s *State) Awaited(serviceID string, behind func(nodeID string) bool) []spec.Node {
+	v := s.services[serviceID]
+	if v == nil {
+		return nil
 	}
+	if v.toAll {
+		return s.concerned(s.nodes, v.Version, behind)
+	}
+	hosts := map[string]*node{}
+	for _, w := range v.networks {
+		maps.Copy(hosts, w.hosts)
+	}
+	return s.concerned(hosts, v.Version, behind)
+}
+
+func (s *State) concerned(among map[string]*node, index uint64, ok func(nodeID string) bool) []spec.Node {
 	var out []spec.Node
-	for _, n := range s.nodes {
-		if n.changed >= index {
+	for id, n := range among {
+		if max(s.changed, n.changed) >= index && ok(id) {
 			out = append(out, n.Node)
 		}
 	}
 	slices.SortFunc(out, byName)
-	return out
-}
-
-// renewal is a change of a service at a raft index.
-type renewal struct {
-	index   uint64
-	service *service
-}
-
-// renew gives a service the version of the command at hand.
-func (s *State) renew(v *service) {
-	v.Version = s.index
-	if len(s.fresh) >= 2*maxGone {
-		s.freshFrom = s.fresh[maxGone-1].index
-		s.fresh = slices.Delete(s.fresh, 0, maxGone)
-	}
-	s.fresh = append(s.fresh, renewal{s.index, v})
-}
-
-// renewed are the services that have changed since an index, by ID, or all where that is
-// not remembered. Of those that are no more, see [State.depart].
-func (s *State) renewed(since uint64) map[string]*service {
-	if since < s.freshFrom {
-		return s.services
-	}
-	out := map[string]*service{}
-	for i := len(s.fresh) - 1; i >= 0 && s.fresh[i].index > since; i-- {
-		if v := s.fresh[i].service; s.services[v.ID] == v {
-			out[v.ID] = v
-		}
-	}
 	return out
 }

@@ -34,6 +34,19 @@ func (s *State) sameName(a, b string) bool {
 	return a == b || s.rules >= 1 && strings.EqualFold(a, b)
 }
 
+func (s *State) nameService(v *service) {
+	s.svcNames[v.Spec.Name] = v.ID
+	s.svcFolds[strings.ToLower(v.Spec.Name)]++
+}
+
+func (s *State) unnameService(v *service) {
+	delete(s.svcNames, v.Spec.Name)
+	low := strings.ToLower(v.Spec.Name)
+	if s.svcFolds[low]--; s.svcFolds[low] == 0 {
+		delete(s.svcFolds, low)
+	}
+}
+
 func (s *State) nameTask(t *task) {
 	if _, ok := s.taskNames[t.Name]; !ok {
 		s.taskFolds[strings.ToLower(t.Name)]++
@@ -83,7 +96,12 @@ func (s *State) checkServiceName(name string) error {
 	if err := spec.ValidateServiceName(name); err != nil && (s.rules >= 1 || strings.Contains(name, ".")) {
 		return failf(ErrInvalid, "%w", err)
 	}
-	return s.newName("service", name, func(name string) string { return folded(s.svcNames, name) })
+	return s.newName("service", name, func(name string) string {
+		if s.svcFolds[strings.ToLower(name)] == 0 {
+			return ""
+		}
+		return folded(s.svcNames, name)
+	})
 }
 
 func (s *State) checkNetworkName(name string) error {
@@ -178,8 +196,8 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 	}
 	var hit *task
 	var name, on string
-	for _, t := range s.tasks {
-		if t.Service != "" || !t.holds() || (hit != nil && t.seq > hit.seq) {
+	for _, t := range s.standalone {
+		if !t.holds() || (hit != nil && t.seq > hit.seq) {
 			continue
 		}
 		for _, a := range t.wants() {
@@ -228,7 +246,7 @@ func (s *State) checkTaskClash(task string, nets []spec.NetworkAttachment) error
 		}
 		var hit *service
 		var name string
-		for _, v := range s.services {
+		for _, v := range w.services {
 			if v.removed || !v.On(w.ID) || (hit != nil && v.Spec.Name > hit.Spec.Name) {
 				continue
 			}

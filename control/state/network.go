@@ -207,6 +207,7 @@ func newNetwork(n spec.Network) (*network, error) {
 }
 
 func (s *State) addNetwork(w *network) {
+	w.hosts, w.services = map[string]*node{}, map[string]*service{}
 	s.networks[w.ID] = w
 	s.netNames[w.Name] = w.ID
 	if w.Wired() {

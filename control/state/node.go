@@ -78,8 +78,9 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 	in.Number, in.Status, in.Message, in.Version = number, spec.NodeReady, "", s.index
 	s.lastNumber = number
 	s.event("node", "join", in.ID, in.Name, "role", in.Role)
-	s.addNode(&node{Node: in, tasks: map[string]*task{}, changed: s.index})
-	s.changed = s.index
+	n = &node{Node: in, tasks: map[string]*task{}}
+	s.addNode(n)
+	s.relist(n)
 	return Result{Node: &in}
 }
 
@@ -110,6 +111,7 @@ func validateNode(n spec.Node) error {
 
 func (s *State) addNode(n *node) {
 	s.nodes[n.ID] = n
+	s.orderNode(n)
 	s.numbers[n.Number] = n.ID
 	s.nameNode(n.Name, n.ID)
 }
@@ -150,7 +152,9 @@ func (s *State) setNode(n *node, next spec.Node) {
 		s.event("node", "update", n.ID, next.Name, "availability", next.Availability, "role", next.Role)
 	}
 	n.Node = next
-	s.changed = s.index
+	if s.relist(n); was.Role != next.Role {
+		s.changed = s.index
+	}
 }
 
 func (s *State) nextNumber() (int, bool) {
@@ -324,10 +328,11 @@ func (s *State) removeNode(c *RemoveNode) Result {
 		s.trust = t
 	}
 	delete(s.nodes, n.ID)
-	s.depart(n.ID)
+	s.unorderNode(n)
+	s.depart(departed{id: n.ID})
 	delete(s.numbers, n.Number)
 	s.unnameNode(n.Name, n.ID)
-	s.changed = s.index
+	s.changed, s.listed = s.index, s.index
 	s.event("node", "remove", n.ID, n.Name)
 	out := n.Node
 	return Result{Node: &out}

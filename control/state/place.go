@@ -24,6 +24,9 @@ func (p *planner) find(sv *servicePlan, slot int) (int, string) {
 	}
 	sv.counts[i]++
 	p.total[i]++
+	for _, has := range p.gatherOn(sv) {
+		has[i] = true
+	}
 	p.promise(sv, i)
 	if len(sv.ports) > 0 {
 		p.claimed[i] = append(p.claimed[i], sv.ports...)
@@ -104,6 +107,10 @@ func (p *planner) prepare(sv *servicePlan) {
 	if p.total == nil {
 		p.total = make([]int, len(p.nodes))
 		for i, n := range p.nodes {
+			if !n.uncounted && n.Status != spec.NodeDown {
+				p.total[i] = n.live
+				continue
+			}
 			for _, t := range n.tasks {
 				if t.Live() && !p.lost[t] {
 					p.total[i]++
@@ -194,12 +201,13 @@ func crowd(g, counts []int) []int {
 }
 
 // pick chooses a node for one more task: fewest tasks of the service (nil: none) in
-// its groups, fewest on itself, then fewest in all, then the lowest ID. Without one it
+// its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
 // returns -1 and why.
 func (p *planner) pick(sv *servicePlan) (int, string) {
 	p.prepare(sv)
 	best := -1
 	var key, bestKey []int
+	networks := p.gatherOn(sv)
 	var in crowds
 	if sv != nil {
 		in = sv.crowds(sv.counts)
@@ -216,7 +224,7 @@ func (p *planner) pick(sv *servicePlan) (int, string) {
 			}
 			key = append(in.of(append(key, failing), i), sv.counts[i])
 		}
-		key = append(key, p.total[i])
+		key = append(key, p.load(networks, i))
 		if best < 0 || slices.Compare(key, bestKey) < 0 {
 			best, bestKey = i, slices.Clone(key)
 		}

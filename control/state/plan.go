@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -26,7 +25,8 @@ type planner struct {
 	reserved []reservation    // by node; made when first needed
 	// claimed are the ports (mode host) of what this plan puts on a node.
 	claimed map[int][]spec.Port
-	slots   []slotPlan // of the service at hand; kept for its memory
+	slots   []slotPlan          // of the service at hand; kept for its memory
+	hosts   map[*network][]bool // see hosting; nil: tasks are only spread
 }
 
 // reservation is what tasks are promised of their node.
@@ -47,12 +47,7 @@ type room struct {
 }
 
 func newPlanner(s *State, now int64) *planner {
-	p := &planner{s: s, now: now, idx: make(map[string]int, len(s.nodes)), lost: map[*task]bool{}, room: map[string]*room{}, claimed: map[int][]spec.Port{}}
-	for i, id := range slices.Sorted(maps.Keys(s.nodes)) {
-		p.nodes = append(p.nodes, s.nodes[id])
-		p.idx[id] = i
-	}
-	return p
+	return &planner{s: s, now: now, nodes: s.order, idx: s.position, lost: map[*task]bool{}, room: map[string]*room{}, claimed: map[int][]spec.Port{}}
 }
 
 // remove gives a slot up.

@@ -104,8 +104,8 @@ func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
 		return ""
 	}
 	var holders []*task
-	for _, t := range s.tasks {
-		if t.Service == "" && t.holds() && slices.ContainsFunc(t.Ports, p.Clashes) {
+	for _, t := range s.standalone {
+		if t.holds() && slices.ContainsFunc(t.Ports, p.Clashes) {
 			holders = append(holders, t)
 		}
 	}
@@ -232,12 +232,9 @@ func (s *State) setPorts(v *service, ports []spec.Port, ingress string) {
 	if len(v.Ports) > 0 || len(ports) > 0 {
 		s.changed = s.index
 	}
+	s.countPublished(v.Ingress, -1)
+	s.countPublished(ingress, 1)
 	v.Ports, v.Ingress = ports, ingress
-	if ingress != "" {
-		s.published[v.ID] = v
-	} else {
-		delete(s.published, v.ID)
-	}
 }
 
 // checkPorts is for a restored service.

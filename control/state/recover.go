@@ -47,7 +47,7 @@ func (s *State) Recover(self spec.Node, now time.Time, beyond uint64) ([]spec.No
 			continue
 		}
 		n.expelled = true
-		s.depart(n.ID)
+		s.depart(departed{id: n.ID})
 		next := n.Node
 		next.Role, next.Status = spec.RoleWorker, spec.NodeDown
 		next.Message = fmt.Sprintf("lost when the cluster was made anew from %s: remove it with 'shoal node rm', it can join again as a new node", self.Name)
@@ -75,6 +75,7 @@ func (s *State) Recover(self spec.Node, now time.Time, beyond uint64) ([]spec.No
 	}
 	slices.SortFunc(out, func(a, b spec.Node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	s.changed = s.index
+	s.reindex()
 	s.event("cluster", "recover", s.cluster.ID, s.cluster.ID, "manager", me.Name)
 	return out, nil
 }

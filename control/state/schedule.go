@@ -104,7 +104,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		t.NotBefore = 0 // it is over; the node's clock may be another
 		t.Version = s.index
 		n.tasks[t.ID] = t
-		n.changed = s.index
+		s.markTasks(n)
 		s.supersede(v, t)
 		return true
 	case OpWait:

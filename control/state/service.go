@@ -66,7 +66,7 @@ func (s *State) createService(c *CreateService) Result {
 	}
 	s.services[v.ID] = v
 	s.renew(v)
-	s.svcNames[sp.Name] = v.ID
+	s.nameService(v)
 	s.setPorts(v, ports, ingress)
 	s.touch(sp.Networks)
 	s.bindService(v)
@@ -315,7 +315,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	out := v.Service
 	v.removed = true
 	s.renew(v)
-	delete(s.svcNames, v.Spec.Name)
+	s.unnameService(v)
 	s.removed[v.ID] = v
 	s.setPorts(v, nil, "")
 	s.bindService(v)
@@ -337,7 +337,10 @@ func (s *State) finish(v *service) {
 		s.release(a.Network, a.Addrs, v.holder())
 	}
 	delete(s.services, v.ID)
-	s.depart(v.ID)
+	for _, w := range v.networks {
+		delete(w.services, v.ID)
+	}
+	s.depart(departed{id: v.ID, networks: v.networks})
 	delete(s.removed, v.ID)
 }
 

@@ -12,7 +12,24 @@ import (
 // that had all it needs until that service, one of its tasks or a node changes. Its plans are
 // those of [Plan].
 type Planner struct {
-	settled map[*service]uint64 // raft index at which there was nothing to do
+	of   *State
+	seen uint64            // raft index of the last plan
+	open map[*service]bool // services that may need something
+}
+
+// catchUp adds the services that were stirred since the last plan.
+func (pl *Planner) catchUp(s *State) {
+	if pl.of != s || s.stirred > pl.seen || s.stirsFrom > pl.seen {
+		pl.open = make(map[*service]bool, len(s.services))
+		for _, v := range s.services {
+			pl.open[v] = true
+		}
+	}
+	for i := len(s.stirs) - 1; i >= 0 && s.stirs[i].index > pl.seen; i-- {
+		pl.open[s.stirs[i].service] = true
+	}
+	pl.of, pl.seen = s, s.index
+	maps.DeleteFunc(pl.open, func(v *service, _ bool) bool { return v.removed })
 }
 
 // Plan is [Plan], of a state that changed since the last call or did not.
@@ -22,33 +39,28 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 	}
 	p := newPlanner(s, now)
 	p.loseTasks()
-	var vs []*service
-	for _, v := range s.services {
-		if at, ok := pl.settled[v]; !v.removed && (!ok || max(v.stirred, s.stirred) > at) {
-			vs = append(vs, v)
-		}
+	if s.Large(LargeAbove) {
+		p.hosts = map[*network][]bool{}
 	}
+	pl.catchUp(s)
+	vs := slices.Collect(maps.Keys(pl.open))
 	// By age: whoever was there first gets the last address.
 	slices.SortFunc(vs, func(a, b *service) int { return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.ID, b.ID)) })
-	if pl.settled == nil {
-		pl.settled = map[*service]uint64{}
-	}
+	pl.open = map[*service]bool{} // a map that once was large stays slow to walk
 	for _, v := range vs {
 		if p.full() {
-			break
+			pl.open[v] = true
+			continue
 		}
 		had, until := len(p.ops), p.next
 		p.next = 0
 		p.service(v)
-		if len(p.ops) == had && p.next == 0 && !v.waits() {
-			pl.settled[v] = s.index
+		if len(p.ops) > had || p.next != 0 || v.waits() {
+			pl.open[v] = true
 		}
 		if until != 0 {
 			p.again(until)
 		}
-	}
-	if len(pl.settled) > len(s.services) {
-		maps.DeleteFunc(pl.settled, func(v *service, _ uint64) bool { return s.services[v.ID] != v })
 	}
 	if p.full() {
 		p.again(now)
@@ -62,11 +74,29 @@ func (v *service) waits() bool {
 	return slices.ContainsFunc(v.tasks, func(t *task) bool { return t.Node == "" && t.Desired == spec.DesiredRunning })
 }
 
+// stir is a reason to plan a service anew, at a raft index.
+type stir struct {
+	index   uint64
+	service *service
+}
+
+func (s *State) stirService(v *service) {
+	if v.stirred == s.index {
+		return
+	}
+	if len(s.stirs) >= 2*maxGone {
+		s.stirsFrom = s.stirs[maxGone-1].index
+		s.stirs = slices.Delete(s.stirs, 0, maxGone)
+	}
+	v.stirred = s.index
+	s.stirs = append(s.stirs, stir{s.index, v})
+}
+
 // stir notes what a command may have a planner decide anew.
 func (s *State) stir(c Command) {
 	of := func(id string) {
 		if t := s.tasks[id]; t != nil && s.services[t.Service] != nil {
-			s.services[t.Service].stirred = s.index
+			s.stirService(s.services[t.Service])
 		}
 	}
 	switch {
@@ -78,10 +108,11 @@ func (s *State) stir(c Command) {
 		for _, op := range c.Schedule.Ops {
 			of(op.Task)
 			if v := s.services[op.Service]; v != nil {
-				v.stirred = s.index
+				s.stirService(v)
 			}
 		}
-	case c.CreateService != nil, c.Certify != nil: // what is new was never settled
+	case c.CreateService != nil: // see renew
+	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.SetGossipKeys != nil:
 	case c.UpdateService != nil, c.RemoveService != nil:
 		ref := ""
 		if c.UpdateService != nil {
@@ -90,7 +121,7 @@ func (s *State) stir(c Command) {
 			ref = c.RemoveService.Ref
 		}
 		if v, err := s.service(ref); err == nil {
-			v.stirred = s.index
+			s.stirService(v)
 		}
 	default:
 		s.stirred = s.index

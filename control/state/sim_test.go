@@ -103,6 +103,7 @@ type shown struct {
 // checkShown wants AssignmentIndex to grow with each change of an assignment.
 func (c *cluster) checkShown() {
 	c.Helper()
+	c.checkIndices()
 	now := map[string]shown{}
 	for id, n := range c.s.nodes {
 		if n.expelled {
@@ -562,7 +563,7 @@ func checkInvariants(t tb, s *State) {
 		}
 	}
 	wired := func(as []spec.NetworkAttachment) bool { return s.networks[as[0].Network].Wired() }
-	published, ports := map[string]*service{}, []spec.Port{}
+	published, ports := map[string]bool{}, []spec.Port{}
 	names, removed, svcNames := map[string]string{}, map[string]*service{}, map[string]string{}
 	for id, v := range s.services {
 		for _, a := range v.VIPs {
@@ -578,7 +579,7 @@ func checkInvariants(t tb, s *State) {
 		} else {
 			svcNames[v.Spec.Name] = id
 			if v.Ingress != "" {
-				published[id] = v
+				published[v.Ingress] = true
 				if n := s.networks[v.Ingress]; n == nil || n.Internal || !v.On(v.Ingress) {
 					t.Fatalf("service %s: its ports lead to network %s", v.Spec.Name, v.Ingress)
 				}
@@ -703,7 +704,7 @@ func checkInvariants(t tb, s *State) {
 	for what, ok := range map[string]bool{
 		"task names": maps.Equal(names, s.taskNames), "folded task names": maps.Equal(folds(names), s.taskFolds), "removed": maps.Equal(removed, s.removed), "service names": maps.Equal(svcNames, s.svcNames),
 		"network names": maps.Equal(netNames, s.netNames), "VNIs": maps.Equal(vnis, s.vnis), "numbers": maps.Equal(numbers, s.numbers),
-		"published ports": maps.Equal(published, s.published), "node names": maps.EqualFunc(nodeNames, s.nodeNames, slices.Equal[[]string]),
+		"published ports": maps.Equal(published, s.everywhere), "node names": maps.EqualFunc(nodeNames, s.nodeNames, slices.Equal[[]string]),
 	} {
 		if !ok {
 			t.Fatalf("index of %s is wrong", what)

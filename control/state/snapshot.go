@@ -127,7 +127,7 @@ func restore(b []byte) (*State, error) {
 	s := New()
 	s.index, s.cluster, s.defaultNet, s.lastSubnet = in.Index, in.Cluster, in.Default, in.LastSubnet
 	s.lastVNI, s.lastNumber, s.seq = in.LastVNI, in.LastNumber, in.Seq
-	s.changed, s.stirred, s.goneFrom, s.freshFrom, s.level = s.index, s.index, s.index, s.index, in.Level
+	s.changed, s.stirred, s.goneFrom, s.listed, s.level = s.index, s.index, s.index, s.index, in.Level
 	if err := in.Trust.check(); err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func restore(b []byte) (*State, error) {
 		s.nodes[id].expelled = true
 	}
 	for _, vs := range in.Services {
-		v := &service{Service: vs.Service, removed: vs.Removed, rev: vs.Rev, prevRev: vs.PrevRev}
+		v := &service{Service: vs.Service, removed: vs.Removed, rev: vs.Rev, prevRev: vs.PrevRev, toAll: true}
 		if err := v.Spec.Validate(); err != nil {
 			return nil, err
 		}
@@ -187,6 +187,7 @@ func restore(b []byte) (*State, error) {
 			}
 		}
 		s.services[v.ID] = v
+		s.indexService(v)
 		if v.removed {
 			s.removed[v.ID] = v
 		} else {
@@ -197,9 +198,9 @@ func restore(b []byte) (*State, error) {
 				if s.networks[v.Ingress] == nil {
 					return nil, fmt.Errorf("service %s: its ports lead to network %s, which does not exist", v.Spec.Name, v.Ingress)
 				}
-				s.published[v.ID] = v
+				s.countPublished(v.Ingress, 1)
 			}
-			s.svcNames[v.Spec.Name] = v.ID
+			s.nameService(v)
 		}
 	}
 	for _, b := range in.Blobs {
@@ -231,5 +232,6 @@ func restore(b []byte) (*State, error) {
 		}
 		s.put(t)
 	}
+	s.reindex()
 	return s, nil
 }

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"iter"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -41,19 +40,37 @@ type State struct {
 	nodeNames map[string][]string // a node that is down may share its name with its successor
 	vnis      map[uint32]string
 	numbers   map[int]string
-	published map[string]*service // those with ports that every node answers
-	events    []Event             // not taken yet
-	changed   uint64              // index of the last change to what every assignment shows
-	gone      []departed          // the newest services, tasks and nodes that are no more, oldest first
-	goneFrom  uint64              // gone tells all of the time after this index
-	stirred   uint64              // index of the last change that any service may have to be planned anew for
-	fresh     []renewal           // the newest changes of services, oldest first
-	freshFrom uint64              // fresh tells all of the time after this index
+	events    []Event    // not taken yet
+	changed   uint64     // index of the last change to what every assignment shows
+	gone      []departed // the newest services, tasks and nodes that are no more, oldest first
+	goneFrom  uint64     // gone tells all of the time after this index
+	stirred   uint64     // index of the last change that any service may have to be planned anew for
+	stirs     []stir     // the newest reasons to plan single services anew, oldest first
+	stirsFrom uint64     // stirs tells all of the time after this index
+	listed    uint64     // index of the last change to the list of nodes, but for certificates
+	certified uint64     // index of the last change to a node's certificate
+	hasOld    bool       // a node has a lower feature level than levelLarge
+
+	everywhere map[string]bool  // networks that published ports lead to, by ID
+	svcFolds   map[string]int   // how many of svcNames are this one in lower case
+	standalone map[string]*task // tasks without a service
+	order      []*node          // by ID
+	position   map[string]int   // in order, by ID
+
+	// Of the command at hand.
+	marked    []string // see Effect
+	uncounted []*node
+	renewed   []*service
 }
 
 type network struct {
 	spec.Network
 	spaces []*ipam.Space // one per subnet
+
+	hosts     map[string]*node    // that have a task with an address on it
+	rehosted  uint64              // index of the last change of hosts
+	services  map[string]*service // that are on it, or were
+	published int                 // services whose ports lead to it
 }
 
 type service struct {
@@ -63,6 +80,9 @@ type service struct {
 	prevRev uint64  // rev of Previous
 	tasks   []*task // by slot, then age
 	stirred uint64  // index of the last change to it or its tasks
+
+	networks []*network // that it is on, or was
+	toAll    bool       // its last change concerned all nodes
 }
 
 type task struct {
@@ -82,6 +102,10 @@ type node struct {
 	// expelled: it was a manager, and the cluster was made anew without it. It is
 	// still listed for people, and counts nowhere.
 	expelled bool
+
+	networks  map[string]bool // on which its tasks have addresses, by ID
+	live      int             // tasks
+	uncounted bool            // these two are out of date
 }
 
 // Result of a command. The object is the one made, changed or removed, as it is
@@ -105,7 +129,7 @@ func New() *State {
 		networks: map[string]*network{}, services: map[string]*service{}, tasks: map[string]*task{}, nodes: map[string]*node{}, blobs: map[string]*spec.Blob{},
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
 		taskNames: map[string]string{}, taskFolds: map[string]int{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
-		published: map[string]*service{},
+		everywhere: map[string]bool{}, svcFolds: map[string]int{}, standalone: map[string]*task{}, position: map[string]int{},
 	}
 }
 
@@ -319,11 +343,17 @@ func (s *State) task(ref string) (*task, error) {
 
 // Nodes returns all nodes, by name, then ID.
 func (s *State) Nodes() []spec.Node {
-	out := make([]spec.Node, 0, len(s.nodes))
-	for _, n := range s.nodes {
-		out = append(out, n.Node)
+	return s.NodesWhere(func(*spec.Node) bool { return true })
+}
+
+// NodesWhere returns the nodes for which ok is true, by name, then ID. ok must not change them.
+func (s *State) NodesWhere(ok func(*spec.Node) bool) []spec.Node {
+	nodes := slices.DeleteFunc(slices.Clone(s.order), func(n *node) bool { return !ok(&n.Node) })
+	slices.SortFunc(nodes, func(a, b *node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	out := make([]spec.Node, len(nodes))
+	for i, n := range nodes {
+		out[i] = n.Node
 	}
-	slices.SortFunc(out, byName)
 	return out
 }
 
@@ -404,153 +434,6 @@ func ambiguous(kind, ref string, ids iter.Seq[string]) error {
 	return &AmbiguousError{kind, ref, m[:min(len(m), 10)]}
 }
 
-// Assignment is everything a node needs to be told.
-type Assignment struct {
-	Index   uint64 // of the last change to it
-	Cluster Cluster
-	// Tasks are all tasks of the node that the managers remember, by ID:
-	// released ones too, whose output the node keeps as long as they are here.
-	Tasks    []spec.Task
-	Networks []spec.Network // of the tasks that are not released, and those that published ports lead to, by ID
-	Services []spec.Service // on Networks, by ID
-	Nodes    []spec.Node    // all, by ID
-	Trust    *Trust         // nil: none
-	Level    int            // the cluster's
-}
-
-// RoleOf is a node's role by its ID; "" of one that is not in the cluster.
-func (s *State) RoleOf(id string) string {
-	if n := s.nodes[id]; n != nil && !n.expelled {
-		return n.Role
-	}
-	return ""
-}
-
-// AssignmentFor returns a node's assignment.
-func (s *State) AssignmentFor(nodeID string) (Assignment, error) {
-	d, err := s.AssignmentSince(nodeID, 0, nil)
-	return d.Assignment, err
-}
-
-// Delta is how an assignment differs from an earlier one of the same node.
-type Delta struct {
-	// Assignment is as it is now, but of Tasks, Services and Nodes only what is new or
-	// changed. Its Index is never less than Since.
-	Assignment
-	Since uint64 // index of the earlier one; 0: this is whole, whatever was before
-	// Gone are IDs of what the earlier one may have had of these, and this one has not:
-	// the services and tasks of others that ended since then are among them.
-	Gone []string
-}
-
-// AssignmentSince returns what changed in a node's assignment since the one of an
-// index, 0 for none, which had networks (IDs). Where too much has gone since then for
-// the state to remember, it is whole. [Merge] is the inverse.
-func (s *State) AssignmentSince(nodeID string, since uint64, networks map[string]bool) (Delta, error) {
-	n := s.nodes[nodeID]
-	if n == nil || n.expelled || s.cluster == nil {
-		return Delta{}, &NotFoundError{"node", nodeID}
-	}
-	if since < s.goneFrom {
-		since, networks = 0, nil
-	}
-	a := Delta{Assignment: Assignment{Index: s.AssignmentIndex(nodeID), Cluster: *s.cluster, Trust: s.trust.clone(), Level: s.level}, Since: since}
-	nets := map[string]bool{}
-	for _, id := range slices.Sorted(maps.Keys(n.tasks)) {
-		t := n.tasks[id]
-		if since == 0 || max(t.Version, t.heard) > since {
-			a.Tasks = append(a.Tasks, t.Task)
-		}
-		if t.holds() {
-			for _, at := range t.Attachments {
-				nets[at.Network] = true
-			}
-		}
-	}
-	for _, v := range s.published {
-		nets[v.Ingress] = true
-	}
-	for _, id := range slices.Sorted(maps.Keys(nets)) {
-		a.Networks = append(a.Networks, s.networks[id].Network)
-	}
-	on := func(v *service, nets map[string]bool) bool {
-		return slices.ContainsFunc(v.Spec.Networks, func(at spec.NetworkAttachment) bool { return nets[at.Network] })
-	}
-	services := s.services
-	if since > 0 && maps.Equal(nets, networks) {
-		services = s.renewed(since)
-	}
-	for _, v := range services {
-		switch shown := !v.removed && on(v, nets); {
-		case shown && (since == 0 || v.Version > since || !on(v, networks)):
-			told := v.Service
-			told.Previous, told.Update, told.Spec.Docker = nil, nil, ""
-			a.Services = append(a.Services, told)
-		case !shown && since > 0 && (v.Version > since || on(v, networks)):
-			a.Gone = append(a.Gone, v.ID)
-		}
-	}
-	slices.SortFunc(a.Services, func(x, y spec.Service) int { return cmp.Compare(x.ID, y.ID) })
-	for _, n := range s.nodes {
-		if !n.expelled && (since == 0 || n.Version > since) {
-			a.Nodes = append(a.Nodes, n.Node)
-		}
-	}
-	slices.SortFunc(a.Nodes, func(x, y spec.Node) int { return cmp.Compare(x.ID, y.ID) })
-	if since > 0 {
-		for i := len(s.gone) - 1; i >= 0 && s.gone[i].index > since; i-- {
-			a.Gone = append(a.Gone, s.gone[i].id)
-		}
-	}
-	slices.Sort(a.Gone)
-	return a, nil
-}
-
-// departed is a service, a task or a node that is no more, since a raft index.
-type departed struct {
-	index uint64
-	id    string
-}
-
-// maxGone is how many of these are remembered: a node that was told of the last of
-// them is told of what changed, one that was not is told all anew.
-const maxGone = 4096
-
-// depart notes that something is in no assignment any more.
-func (s *State) depart(id string) {
-	if len(s.gone) >= 2*maxGone {
-		s.goneFrom = s.gone[maxGone-1].index
-		s.gone = slices.Delete(s.gone, 0, maxGone)
-	}
-	s.gone = append(s.gone, departed{s.index, id})
-}
-
-// Merge brings a list of what an assignment had, by ID, up to date: with what changed,
-// by ID, and without what has gone. What has gone and come again is there. The lists
-// stay as they are; where nothing changes, have itself is returned.
-func Merge[T any](have, changed []T, gone map[string]bool, id func(T) string) []T {
-	if len(changed) == 0 && !slices.ContainsFunc(have, func(x T) bool { return gone[id(x)] }) {
-		return have
-	}
-	out := slices.Grow([]T(nil), len(have)+len(changed))
-	for len(have) > 0 || len(changed) > 0 {
-		switch {
-		case len(have) == 0 || len(changed) > 0 && id(changed[0]) < id(have[0]):
-			out, changed = append(out, changed[0]), changed[1:]
-		case len(changed) > 0 && id(changed[0]) == id(have[0]):
-			out, changed, have = append(out, changed[0]), changed[1:], have[1:]
-		case gone[id(have[0])]:
-			have = have[1:]
-		default:
-			out, have = append(out, have[0]), have[1:]
-		}
-	}
-	if len(out) == 0 {
-		return nil // as a whole one's
-	}
-	return out
-}
-
 // holds tells whether the task has addresses that nobody else may get.
 func (t *task) holds() bool { return t.Node != "" && !t.Status.Released }
 
@@ -561,7 +444,8 @@ func (v *service) holder() string { return "service " + v.Spec.Name }
 // Apply carries one command out. It never panics; a command that is refused
 // changes nothing but Index. The index must grow with each call.
 func (s *State) Apply(index uint64, c Command) Result {
-	s.index, s.rules = index, c.Rules
+	s.index, s.rules, s.marked = index, c.Rules, s.marked[:0]
+	defer s.reindex()
 	defer func() { s.rules = Level }()
 	if err := c.check(); err != nil {
 		return Result{Err: err}

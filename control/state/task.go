@@ -19,6 +19,9 @@ const maxMessage = 1024
 // put adds a task to the state and all indices.
 func (s *State) put(t *task) {
 	s.tasks[t.ID] = t
+	if t.Service == "" {
+		s.standalone[t.ID] = t
+	}
 	if t.Service != "" || t.Desired != spec.DesiredRemove {
 		s.nameTask(t)
 	}
@@ -30,14 +33,17 @@ func (s *State) put(t *task) {
 	}
 	if n := s.nodes[t.Node]; n != nil {
 		n.tasks[t.ID] = t
-		n.changed = s.index
+		s.markTasks(n)
 	}
 }
 
 // forget removes a task, which must not hold addresses, from state and indices.
 func (s *State) forget(t *task) {
 	delete(s.tasks, t.ID)
-	s.depart(t.ID)
+	delete(s.standalone, t.ID)
+	if t.Node != "" {
+		s.depart(departed{id: t.ID, node: t.Node})
+	}
 	s.unnameTask(t)
 	if v := s.services[t.Service]; v != nil {
 		if i := slices.Index(v.tasks, t); i >= 0 {
@@ -46,7 +52,7 @@ func (s *State) forget(t *task) {
 	}
 	if n := s.nodes[t.Node]; n != nil {
 		delete(n.tasks, t.ID)
-		n.changed = s.index
+		s.markTasks(n)
 	}
 }
 
@@ -54,7 +60,7 @@ func (s *State) forget(t *task) {
 func (s *State) touchTask(t *task) {
 	t.Version = s.index
 	if n := s.nodes[t.Node]; n != nil {
-		n.changed = s.index
+		s.markTasks(n)
 	}
 }
 
@@ -264,7 +270,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	if st.Run > t.Run { // managers whose state is an old one's again hear of it
 		t.Run, t.heard = st.Run, s.index
 		if n := s.nodes[t.Node]; n != nil {
-			n.changed = s.index
+			s.markTasks(n)
 		}
 	}
 	if st.Released && !st.State.Ended() {
@@ -300,6 +306,9 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	}
 	st.Wired = max(st.Wired, cur.Wired)
 	st.Listened = st.Listened || cur.Listened
+	if st.State.Ended() != t.Status.State.Ended() {
+		s.recount(s.nodes[t.Node])
+	}
 	t.Status, t.Version = st, s.index
 	if st.State != cur.State {
 		s.taskEvent(t, st.State.String())
@@ -379,6 +388,7 @@ func (s *State) lose(t *task, now int64) {
 	defer s.taskEvent(t, spec.TaskLost.String())
 	if n := s.nodes[t.Node]; n != nil {
 		t.Status.Message = "node " + n.Name + " is down"
+		s.recount(n)
 	}
 	t.Version = s.index
 }

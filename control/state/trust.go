@@ -214,6 +214,7 @@ func (s *State) certify(c *Certify) Result {
 	}
 	// Not part of what assignments show: else each renewal would wake every node.
 	n.CertEnd, n.CertRoot, n.Version = c.End, c.Root, s.index
+	s.certified = s.index
 	s.event("node", "certify", n.ID, n.Name, "role", n.Role)
 	out := n.Node
 	return Result{Node: &out}
