@@ -28,6 +28,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/flows"
+	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -84,6 +85,16 @@ type Config struct {
 	// Labels are what constraints may ask for as engine.labels.KEY.
 	Labels  map[string]string
 	Version string
+	// LargeAbove is the number of nodes above which the cluster is large, while this node leads
+	// it; 0: state.LargeAbove.
+	LargeAbove int
+	// CPUs is the number of cores that tasks can use; 0: those of this process.
+	CPUs int
+	// Poll is the time between looks at a kernel that has reported no change, and at whether programs
+	// still listen; 0: a second.
+	Poll time.Duration
+	// Gossip has other timers than the usual ones.
+	Gossip gossip.Tuning
 	// SocketGroup may use the Socket beside root, if there is a group of that name.
 	SocketGroup string
 	// DockerSocket is a unix socket at which Docker answers, for the same users as the

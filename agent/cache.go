@@ -135,6 +135,11 @@ func (m *member) saveAssignment(a *assignment) {
 // as what is new, which the managers tell as soon as they are there.
 const saveEvery = 500 * time.Millisecond
 
+const (
+	savePerNode = 5 * time.Millisecond
+	saveLatest  = 5 * time.Second
+)
+
 // saveLoop keeps what the managers said last, soon after they said it; at the end,
 // what they said last of all.
 func (m *member) saveLoop() {
@@ -159,6 +164,10 @@ func (m *member) saveLoop() {
 		case <-m.ctx.Done():
 			return
 		case <-m.saveWake:
+		}
+		// The file lists all nodes. In a large cluster it waits for the changes that follow.
+		if m.large() && saved != nil && !sleep.For(m.ctx, min(time.Duration(len(saved.Nodes))*savePerNode, saveLatest)) {
+			return
 		}
 		save()
 		if !sleep.For(m.ctx, saveEvery) {

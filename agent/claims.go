@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -45,6 +46,7 @@ const (
 	claimTimeout = time.Second     // of one
 	claimAgain   = 2 * time.Second // between those about what was given before
 	claimGrace   = aloneAfter      // of managers that have answered before, and don't
+	claimRest    = 15              // in a large cluster, only every so many of those is asked
 	claimBatch   = 1000            // claims in one
 	claimPerNode = 100             // of them, of one node: none keeps the others waiting
 	claimOld     = 50              // of those that are asked about again
@@ -289,6 +291,37 @@ func (c *claims) answered(keys []claimKey, eps []spec.Endpoint, no map[uint32]bo
 	return changed
 }
 
+// rested has claimGrace begin with the first question that got no answer. In a large cluster
+// the last answer may be old only because nothing was asked.
+func (c *claims) rested(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.answer = now.Add(-claimTimeout)
+}
+
+// disputed reports whether the managers have denied a claim.
+func (c *claims) disputed() bool {
+	return c.any(func(x *claim) bool { return x.doubted || x.verdict == wrong })
+}
+
+// withheld reports whether an endpoint on one of the networks waits for the managers' verdict.
+func (c *claims) withheld(networks []string) bool {
+	return c.any(func(x *claim) bool {
+		return x.verdict == pending && c.answering && !x.early && x.look >= c.made && slices.Contains(networks, x.e.Network)
+	})
+}
+
+func (c *claims) any(is func(*claim) bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range c.known {
+		if is(x) {
+			return true
+		}
+	}
+	return false
+}
+
 // wrongs are how many claims of each node the managers deny.
 func (c *claims) wrongs() map[string]int {
 	c.mu.Lock()
@@ -306,20 +339,26 @@ func (c *claims) wrongs() map[string]int {
 func (m *member) claimLoop() {
 	t := time.NewTicker(claimAgain)
 	defer t.Stop()
-	for {
+	failed := false
+	for ticks := rand.N(claimRest); ; {
 		old := false
 		select {
 		case <-m.ctx.Done():
 			return
 		case <-m.claims.wake:
 		case <-t.C:
-			old = true
+			ticks++
+			old = !m.large() || ticks%claimRest == 0 || m.claims.disputed()
 		}
 		keys, eps := m.claims.take(old)
 		if len(keys) == 0 {
 			continue
 		}
 		no, err := m.askClaims(eps)
+		if err != nil && !failed && m.large() {
+			m.claims.rested(time.Now())
+		}
+		failed = err != nil
 		if m.ctx.Err() != nil {
 			return
 		}

@@ -275,6 +275,8 @@ func (m *member) doctorNodes(ctx context.Context, noLeader error, check checkFun
 		report(check, "gossip", fs)
 	case !snap.Synced:
 		check("gossip", "warn", "no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp between the nodes", m.ident.GossipPort, m.ident.GossipPort))
+	case m.large():
+		check("gossip", "ok", fmt.Sprintf("large cluster: %d partners, %d endpoints", others, len(snap.Endpoints)), "")
 	default:
 		check("gossip", "ok", fmt.Sprintf("%d nodes, %d endpoints", len(snap.Members), len(snap.Endpoints)), "")
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,6 +92,8 @@ type member struct {
 	saveMu sync.Mutex // one writer of each file at a time
 	kept   kept
 
+	directory directory
+
 	mu         sync.Mutex
 	manager    *control.Manager
 	managerErr error  // see managerFault
@@ -128,10 +131,10 @@ func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.L
 	m.byID = m.peer.NodesBy(m.controlAddr)
 	m.kept.log = log
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Policy: cfg.Policy,
-		Watch: cfg.WatchKernel, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.passed(plane, p); m.observed() }, Log: log})
+		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.passed(plane, p); m.observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader.
-	m.client = shoalv1connect.NewControlClient(peer.UnixClient(cfg.Socket), "http://shoal")
+	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal")
 	return m, nil
 }
 
@@ -196,7 +199,7 @@ func (m *member) managerConfig(fresh bool) (control.ManagerConfig, error) {
 	}
 	return control.ManagerConfig{
 		Node: m.asNode(spec.RoleManager), DataDir: m.cfg.DataDir, Seal: m.sealKey, Fresh: fresh, Voted: m.voted, Peer: m.peer, RaftListener: m.raft,
-		Liveness: m.liveness, HostRoutes: m.cfg.HostRoutes, Log: m.log,
+		Liveness: m.liveness, Present: present, Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
 	}, nil
 }
 
@@ -255,7 +258,7 @@ func (m *member) start() error {
 	g, err := gossip.Open(gossip.Config{
 		NodeID: m.ident.NodeID, Name: m.ident.Name, Number: m.ident.Number, Role: m.ident.Role, Cluster: m.ident.Cluster.ID,
 		Addr: m.ident.Addr, Bind: m.ident.listen(), Port: m.ident.GossipPort, ControlPort: m.ident.ControlPort, DataDir: m.cfg.DataDir, Log: m.log,
-		Present: present, Keys: m.gossipKeys(), Signer: m.creds.Signer(),
+		Tuning: m.cfg.Gossip, Present: present, Keys: m.gossipKeys(), Signer: m.creds.Signer(),
 	})
 	if err != nil {
 		return err
@@ -265,7 +268,7 @@ func (m *member) start() error {
 	m.mu.Unlock()
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
 	m.tasks = &tasks{rt: m.cfg.Runtime, dns: m.dns, instance: m.cfg.Instance, hostAddr: m.ident.dataPath(), search: m.cfg.SearchDomains,
-		log: m.log, plumbing: m, runners: map[string]*runner{}, docker: m.cfg.Docker, dockerSocket: m.cfg.DockerSocket, dockerGroup: m.cfg.SocketGroup}
+		log: m.log, plumbing: m, poll: m.cfg.Poll, runners: map[string]*runner{}, docker: m.cfg.Docker, dockerSocket: m.cfg.DockerSocket, dockerGroup: m.cfg.SocketGroup}
 	m.tasks.count = m.countTask
 	m.startRequests()
 	m.tasks.begin(m.ctx)
@@ -413,6 +416,9 @@ func (m *member) publish() {
 	wake(m.reportWake)
 }
 
+// publishStatus implements plumbing.
+func (m *member) publishStatus() { wake(m.reportWake) }
+
 // say tells gossip what runs here, once all of it is known. publishMu is held.
 func (m *member) say() {
 	if m.tasks.whole() {
@@ -467,11 +473,7 @@ func (m *member) settled(ctx context.Context) error { return m.settle(ctx, m.g.B
 
 // settledFor implements plumbing.
 func (m *member) settledFor(ctx context.Context, t spec.Task) error {
-	networks := make([]string, 0, len(t.Attachments))
-	for _, a := range t.Attachments {
-		networks = append(networks, a.Network)
-	}
-	return m.settle(ctx, func(ctx context.Context) ([]string, error) { return m.g.BarrierOn(ctx, networks) })
+	return m.settle(ctx, func(ctx context.Context) ([]string, error) { return m.g.BarrierOn(ctx, networksOf(t)) })
 }
 
 // settle waits for this node and for the barrier of others.
@@ -489,7 +491,10 @@ func (m *member) settle(ctx context.Context, others func(context.Context) ([]str
 }
 
 // wired implements plumbing.
-func (m *member) wired(ctx context.Context, t spec.Task) error { return m.data.Wired(ctx, t) }
+func (m *member) wired(ctx context.Context, t spec.Task) error {
+	m.hear(ctx, networksOf(t))
+	return m.data.Wired(ctx, t)
+}
 
 // ---- tasks ----
 
@@ -530,214 +535,6 @@ func (m *member) runtimeLoop() {
 	}
 }
 
-func (m *member) assignLoop() {
-	for m.ctx.Err() == nil {
-		err := m.followAssignments()
-		if m.ctx.Err() != nil {
-			return
-		}
-		m.log.Debug("assignment stream ended", "error", err)
-		if removed(err) {
-			m.evicted(err.Error())
-		}
-		sleep.For(m.ctx, 200*time.Millisecond)
-	}
-}
-
-func (m *member) followAssignments() error {
-	ctx, cancel := context.WithCancel(m.ctx)
-	defer cancel()
-	// The stream is silent only when its connection, or its leader, is gone.
-	silent := time.AfterFunc(3*streamSilence, cancel) // the forwarder may first look for a leader
-	defer silent.Stop()
-	stream, err := m.client.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: m.ident.NodeID, Deltas: true}))
-	if err != nil {
-		return err
-	}
-	defer stream.Close()
-	first := true
-	var a *assignment // as this stream told it
-	for stream.Receive() {
-		silent.Reset(streamSilence)
-		m.answer()
-		msg := stream.Msg()
-		if first {
-			// Another leader may not have what the last one was told.
-			m.mu.Lock()
-			m.acked = map[string]spec.TaskStatus{}
-			m.mu.Unlock()
-			wake(m.reportWake)
-			first = false
-		}
-		if msg.Unchanged {
-			continue
-		}
-		if a, err = toAssignment(msg, a); err != nil {
-			return err
-		}
-		m.assign(a)
-	}
-	return stream.Err()
-}
-
-// toAssignment is what a message says: all of an assignment, or what changed since the
-// one that the message before it said. Lists that did not change are that one's own.
-func toAssignment(msg *shoalv1.AssignmentsResponse, before *assignment) (*assignment, error) {
-	if msg.Since != 0 && (before == nil || before.Index != msg.Since) {
-		return nil, fmt.Errorf("the managers sent changes since index %d, which this node doesn't have; asking for the whole assignment", msg.Since)
-	}
-	a := &assignment{Assignment: dataplane.Assignment{Index: msg.Index, Level: int(msg.Level)}}
-	for _, t := range msg.Tasks {
-		v, err := api.ToTask(t)
-		if err != nil {
-			return nil, err
-		}
-		a.Tasks = append(a.Tasks, v)
-	}
-	for _, n := range msg.Networks {
-		v, err := api.ToNetwork(n)
-		if err != nil {
-			return nil, err
-		}
-		a.Networks = append(a.Networks, v)
-	}
-	for _, s := range msg.Services {
-		v, err := api.ToService(s)
-		if err != nil {
-			return nil, err
-		}
-		a.Services = append(a.Services, v)
-	}
-	for _, n := range msg.Nodes {
-		v, err := api.ToNode(n)
-		if err != nil {
-			return nil, err
-		}
-		a.Nodes = append(a.Nodes, v)
-	}
-	a.Trust = toTrust(msg.Trust)
-	if msg.Since == 0 {
-		a.Told(nil)
-	} else {
-		a.Told(&before.Assignment)
-		gone := make(map[string]bool, len(msg.Gone))
-		for _, id := range msg.Gone {
-			gone[id] = true
-		}
-		a.Tasks = state.Merge(before.Tasks, a.Tasks, gone, func(t spec.Task) string { return t.ID })
-		a.Services = state.Merge(before.Services, a.Services, gone, func(s spec.Service) string { return s.ID })
-		a.Nodes = state.Merge(before.Nodes, a.Nodes, gone, func(n spec.Node) string { return n.ID })
-	}
-	return a, nil
-}
-
-// followLoop tells the managers which assignment the kernel follows: whoever
-// changed a service waits for it.
-func (m *member) followLoop() {
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-m.assignWake:
-		}
-		m.mu.Lock()
-		index := m.assigned.Index
-		m.mu.Unlock()
-		if m.data.Applied(m.ctx) != nil {
-			return
-		}
-		m.mu.Lock()
-		m.follows = index
-		m.mu.Unlock()
-		wake(m.reportWake)
-	}
-}
-
-// assign takes a fresh assignment.
-func (m *member) assign(a *assignment) {
-	m.mu.Lock()
-	if a.Trust == nil && m.assigned != nil {
-		a.Trust = m.assigned.Trust
-	}
-	m.assigned, m.fresh = a, true
-	m.mu.Unlock()
-	m.takeNodes(a)
-	m.g.SetEverywhere(everywhere(a.Services))
-	wake(m.saveWake)
-	m.trustGossip()
-	m.joinKnown()
-	for _, n := range a.Nodes {
-		if n.ID == m.ident.NodeID {
-			m.follow(n)
-		}
-	}
-	if m.tasks.hasAdopted() {
-		m.tasks.assign(m.ident.NodeID, a.Tasks, true)
-	}
-	m.data.Wake()
-	wake(m.assignWake)
-}
-
-// everywhere lists the networks that every node has, because one of the services publishes a
-// port there.
-func everywhere(services []spec.Service) (out []string) {
-	for _, s := range services {
-		if s.Ingress != "" && !slices.Contains(out, s.Ingress) {
-			out = append(out, s.Ingress)
-		}
-	}
-	return out
-}
-
-// follow takes up what the managers decided of this node itself: its name, and its
-// number, which a node.json from elsewhere may have wrong. The role is setRole's.
-func (m *member) follow(n spec.Node) {
-	m.mu.Lock()
-	was := *m.ident
-	if m.ident.Name = n.Name; n.Number != 0 {
-		m.ident.Number = n.Number
-	}
-	now := *m.ident
-	m.mu.Unlock()
-	if now.Name == was.Name && now.Number == was.Number {
-		return
-	}
-	m.log.Info("node changed by the managers", "name", now.Name, "number", now.Number)
-	m.saveIdentity()
-	m.g.SetMeta(now.Name, now.Number, now.Role)
-}
-
-// joinKnown gives gossip the addresses of the cluster's nodes.
-func (m *member) joinKnown() {
-	save := false
-	defer func() {
-		if save {
-			m.saveIdentity()
-		}
-	}()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned == nil {
-		return
-	}
-	var addrs []netip.AddrPort
-	var managers []string
-	for _, n := range m.assigned.Nodes {
-		if n.ID == m.ident.NodeID {
-			continue
-		}
-		addrs = append(addrs, netip.AddrPortFrom(n.Addr, uint16(n.GossipPort)))
-		if n.Role == spec.RoleManager {
-			managers = append(managers, netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
-		}
-	}
-	m.g.Join(addrs)
-	if len(managers) > 0 && !slices.Equal(managers, m.ident.Managers) {
-		m.ident.Managers = managers
-		save = true
-	}
-}
-
 // ---- reports ----
 
 func (m *member) reportLoop() {
@@ -750,6 +547,15 @@ func (m *member) reportLoop() {
 		case <-m.reportWake:
 		case <-ticker.C:
 		}
+		large := m.large()
+		if large && !sleep.Behind(m.ctx, reportInterval/2) {
+			return
+		}
+		select {
+		case <-m.reportWake: // this report has it
+		default:
+		}
+		ticker.Reset(reportInterval * control.Pace(large))
 		if err := m.report(); err != nil && m.ctx.Err() == nil {
 			m.log.Debug("report failed", "error", err)
 			if removed(err) {
@@ -764,7 +570,7 @@ func (m *member) reportLoop() {
 func (m *member) report() error {
 	req := &shoalv1.ReportRequest{Node: m.ident.NodeID, Tasks: map[string]*shoalv1.TaskStatus{}, Addr: m.ident.Addr.String(),
 		ControlPort: int32(m.ident.ControlPort), GossipPort: int32(m.ident.GossipPort), DataPath: m.cfg.VIP.Name(), Platform: platform,
-		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(goruntime.NumCPU()) * 1e9, Memory: int64(min(nodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
+		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(cmp.Or(m.cfg.CPUs, goruntime.NumCPU())) * 1e9, Memory: int64(min(nodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
 	req.Containers, req.ContainersWhy = m.images.state()
 	m.reportEncryption(req)
 	req.ImagesSum, req.Images = m.images.toReport()

@@ -107,6 +107,10 @@ func (m *member) controlAddr(id string) (string, error) {
 	defer m.mu.Unlock()
 	if m.assigned != nil {
 		for _, n := range m.assigned.Nodes {
+			// A manager of a large cluster has no gossip of most nodes, but their status.
+			if n.ID == id && n.Status == spec.NodeDown && m.assigned.Large && m.manager != nil {
+				return "", fmt.Errorf("node %s is down", n.Name)
+			}
 			if n.ID == id {
 				return net.JoinHostPort(n.Addr.String(), strconv.Itoa(n.ControlPort)), nil
 			}

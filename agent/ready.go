@@ -234,7 +234,9 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		now := time.Now()
 		idle := now.Sub(run) >= readyTimeout
 		maybe := ports.look(up.Maybe, now)
-		wait := listenInterval
+		// All tasks look at the same moment, so that an idle agent wakes up once.
+		every := cmp.Or(r.poll, listenInterval)
+		wait := every - now.Sub(r.began)%every
 		serves := err == nil && up.Serves > 0
 		if !serves {
 			opens = opening{}
@@ -316,6 +318,10 @@ type held struct {
 
 // look takes up what is there now, and tells whether a port has been for readyTimeout.
 func (h *held) look(ports []uint16, now time.Time) bool {
+	if len(ports) == 0 {
+		*h = held{}
+		return false
+	}
 	long := false
 	next := make(map[uint16]time.Time, len(ports))
 	for _, p := range ports {

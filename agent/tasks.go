@@ -52,6 +52,8 @@ type plumbing interface {
 	// publish makes what the runners now say known: to gossip at once, to the
 	// View soon. It does not wait.
 	publish()
+	// publishStatus is publish for a change that concerns only the managers.
+	publishStatus()
 	// wired waits until the task's interfaces and routes are as wanted.
 	wired(ctx context.Context, t spec.Task) error
 	// blobs are secrets and configs by their IDs, in that order.
@@ -82,11 +84,13 @@ type tasks struct {
 	log      *slog.Logger
 	plumbing plumbing
 	count    func(spec.Task, time.Time) // reads a task's counters before its namespace is removed; may be nil
+	poll     time.Duration              // see Config.Poll
 
 	docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
 	dockerSocket string       // of the agent; empty: it has none
 	dockerGroup  string       // that may use such sockets, too
 
+	began   time.Time
 	ctx     context.Context    // of the tasks' name servers
 	work    context.Context    // of every runner; it ends with ctx, or before it by freeze
 	endWork context.CancelFunc // of work
@@ -140,6 +144,9 @@ type hostsLine struct {
 // attachments are the networks that the task is to be wired to: those it is on,
 // and those it is leaving that still drain. tasks.mu is held.
 func (r *runner) attachments() []spec.Attachment {
+	if !slices.ContainsFunc(r.task.Attachments, func(a spec.Attachment) bool { return len(a.Addrs) == 0 || a.Leaving != 0 }) {
+		return r.task.Attachments // which are replaced, never changed
+	}
 	var out []spec.Attachment
 	for _, a := range r.task.Attachments {
 		if len(a.Addrs) > 0 && (a.Leaving == 0 || a.Leaving > r.detached) {
@@ -275,7 +282,7 @@ func (m *tasks) start(t spec.Task, asked *spec.TaskSpec, found *runtime.Status) 
 
 // begin makes the contexts of what the tasks need, which end with ctx.
 func (m *tasks) begin(ctx context.Context) {
-	m.ctx = ctx
+	m.ctx, m.began = ctx, time.Now()
 	m.work, m.endWork = context.WithCancel(ctx)
 }
 
@@ -337,6 +344,7 @@ func (m *tasks) hasAdopted() bool {
 func (m *tasks) sandboxes() (out []spec.Sandbox, whole bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	out = slices.Grow(out, len(m.runners))
 	for _, r := range m.runners {
 		if r.sandbox != nil {
 			sb := *r.sandbox
@@ -381,7 +389,7 @@ func (m *tasks) isWhole() bool {
 func (m *tasks) endpoints() []spec.Endpoint {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var out []spec.Endpoint
+	out := slices.Grow([]spec.Endpoint(nil), len(m.runners))
 	for _, r := range m.runners {
 		if r.endpoint == nil {
 			continue
@@ -398,7 +406,9 @@ func (m *tasks) endpoints() []spec.Endpoint {
 				Service: cmp.Or(r.task.Service, a.Service), Slot: r.task.Slot, Network: a.Network, Addrs: a.Addrs, Aliases: a.Aliases, State: state})
 		}
 	}
-	slices.SortFunc(out, func(a, b spec.Endpoint) int { return cmp.Compare(a.Key(), b.Key()) })
+	slices.SortFunc(out, func(a, b spec.Endpoint) int {
+		return cmp.Or(strings.Compare(a.Task, b.Task), strings.Compare(a.Network, b.Network))
+	})
 	return out
 }
 
@@ -447,9 +457,10 @@ func (r *runner) set(fn func()) {
 
 // state records how far the task is.
 func (r *runner) state(s spec.TaskState, msg string) {
-	r.set(func() {
-		r.status.State, r.status.Message, r.status.At = s, msg, time.Now().UnixMilli()
-	})
+	r.mu.Lock()
+	r.status.State, r.status.Message, r.status.At = s, msg, time.Now().UnixMilli()
+	r.mu.Unlock()
+	r.plumbing.publishStatus()
 	r.log.Info("task", "task", r.name(), "state", s, "message", msg)
 	r.wakeSharers()
 }

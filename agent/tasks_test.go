@@ -1382,3 +1382,5 @@ func TestFilledInAnew(t *testing.T) {
 	next.await("t1: running")
 	next.await(`prepare t1 ["x"]`)
 }
+
+func (b *bench) publishStatus() { b.publish() }

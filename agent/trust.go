@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -121,10 +120,11 @@ func sameFiles(a, b string) bool {
 type nodeList struct {
 	index uint64
 	roles map[string]string
+	of    *assignment
 }
 
 func listOf(a *assignment) *nodeList {
-	l := &nodeList{index: a.Index, roles: make(map[string]string, len(a.Nodes))}
+	l := &nodeList{index: a.Index, of: a, roles: make(map[string]string, len(a.Nodes))}
 	for _, n := range a.Nodes {
 		l.roles[n.ID] = n.Role
 	}
@@ -147,7 +147,11 @@ func (m *member) standing(id string) (role string, index uint64) {
 
 // takeNodes takes up the node list and the authority of an assignment.
 func (m *member) takeNodes(a *assignment) {
-	m.nodes.Store(listOf(a))
+	if l := m.nodes.Load(); l != nil && a.SameNodes(l.of.plane()) {
+		m.nodes.Store(&nodeList{index: a.Index, of: a, roles: l.roles})
+	} else {
+		m.nodes.Store(listOf(a))
+	}
 	if a.Trust != nil && len(a.Trust.Roots) > 0 {
 		// They are saved by certLoop.
 		if err := m.creds.SetRoots(a.Trust.Roots); err != nil {
@@ -210,8 +214,8 @@ func (m *member) mindCertificate() error {
 	m.mu.Unlock()
 	want, signs := role, ""
 	if a != nil && fresh {
-		if i := slices.IndexFunc(a.Nodes, func(n spec.Node) bool { return n.ID == m.ident.NodeID }); i >= 0 {
-			want = a.Nodes[i].Role
+		if n := a.Node(m.ident.NodeID); n != nil {
+			want = n.Role
 		}
 		if a.Trust != nil {
 			signs = a.Trust.Signs
@@ -529,30 +533,4 @@ func (m *member) gossipKeys() gossip.Keyring {
 	secret := make([]byte, gossip.KeySize)
 	_, _ = rand.Read(secret) // never fails
 	return gossip.Keyring{Keys: []gossip.Key{{Secret: secret}}}
-}
-
-// trustGossip tells gossip which keys to use, who the nodes are, and what they
-// sign with, as the managers have it.
-func (m *member) trustGossip() {
-	if err := m.g.SetKeys(m.gossipKeys()); err != nil {
-		m.log.Error("can't use the gossip keys from the managers", "error", err)
-	}
-	wake(m.reportWake)
-	m.mu.Lock()
-	a := m.assigned
-	m.mu.Unlock()
-	if a == nil || len(a.Nodes) == 0 {
-		return // after init or join: the first assignment is to come
-	}
-	d := gossip.Directory{Nodes: make(map[string]gossip.NodeInfo, len(a.Nodes))}
-	for _, n := range a.Nodes {
-		info := gossip.NodeInfo{Name: n.Name, Role: n.Role, Number: n.Number, Addr: n.Addr, ControlPort: n.ControlPort, GossipPort: n.GossipPort}
-		if pub, err := peer.ParsePublic(n.PublicKey); err == nil {
-			info.Keys = append(info.Keys, pub.Key())
-		} else {
-			m.log.Warn("invalid public key of a node; ignoring its gossip", "node", n.Name, "error", err)
-		}
-		d.Nodes[n.ID] = info
-	}
-	m.g.SetDirectory(d)
 }

@@ -81,7 +81,7 @@ func (m *Manager) keepEncryption(ctx context.Context) {
 			}
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			next, due = nextEncryption(was, st.Nodes(), func(n spec.Node) bool { return m.applied[n.ID] >= st.AssignmentIndex(n.ID) }, time.Now())
+			next, due = nextEncryption(was, st.Nodes(), func(n spec.Node) bool { return m.applied[n.ID] >= st.UrgentIndex(n.ID) }, time.Now())
 		})
 		if !due {
 			continue

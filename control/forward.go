@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -57,6 +58,7 @@ type ForwarderConfig struct {
 type Forwarder struct {
 	cfg       ForwarderConfig
 	client    *http.Client
+	search    singleflight.Group     // for the leader
 	refusal   atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
 	removed   atomic.Bool            // a manager said last that this node is no longer in the cluster
 	attaching chan struct{}          // one element for each call about attached containers in progress
@@ -319,6 +321,21 @@ func (f *Forwarder) findLeader(ctx context.Context, m *Manager) (leader string, 
 	if known != "" {
 		return known, nil
 	}
+	// One search for all calls that wait: each would make its own connections to each manager.
+	type found struct {
+		leader string
+		silent []string
+	}
+	v, _, _ := f.search.Do("", func() (any, error) {
+		leader, silent := f.askManagers(context.WithoutCancel(ctx))
+		return found{leader, silent}, nil
+	})
+	result, _ := v.(found)
+	return result.leader, result.silent
+}
+
+// askManagers is findLeader for a node that doesn't know the leader.
+func (f *Forwarder) askManagers(ctx context.Context) (leader string, silent []string) {
 	// All at once: the first may be down.
 	managers := f.cfg.Managers()
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
@@ -446,6 +463,21 @@ type lostError struct{ error }
 
 func (e *lostError) Unwrap() error { return e.error }
 
+// whenReplaced calls replaced once a manager follows another leader than the one at addr, unless stop
+// was called. A connection to a machine that has vanished takes seconds longer to fail.
+func whenReplaced(ctx context.Context, m *Manager, addr string, replaced func()) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	go func() {
+		for sleep.For(ctx, leaderRetry) {
+			if _, now := m.Leader(); now != "" && now != addr {
+				replaced()
+				return
+			}
+		}
+	}()
+	return stop
+}
+
 // forward passes a call on. It returns false when nothing was done and nothing
 // was answered, so that another may be asked.
 func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string, body []byte) (sent bool, err error) {
@@ -460,8 +492,12 @@ func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string,
 			req.Header[k] = v
 		}
 	}
+	answered := func() {}
+	if m, _ := f.local(); m != nil && again(r) {
+		answered = whenReplaced(ctx, m, addr, cancel)
+	}
 	resp, err := f.client.Do(req)
-	if err != nil {
+	if answered(); err != nil {
 		// A connection that was never made has carried nothing.
 		var handshake *peer.HandshakeError
 		var dial *net.OpError

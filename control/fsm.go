@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,10 +28,11 @@ type fsm struct {
 
 	assignedMu sync.Mutex      // taken after mu
 	assigned   map[string]bell // by node, of a change of its assignment
+	listed     bell            // of a change of the list of nodes
 }
 
 func newFSM(log *slog.Logger) *fsm {
-	return &fsm{log: log, events: newEventLog(), st: state.New(), changed: make(bell), assigned: map[string]bell{}}
+	return &fsm{log: log, events: newEventLog(), st: state.New(), changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
 }
 
 // read calls fn with the state, which fn must not keep.
@@ -46,9 +49,9 @@ func (f *fsm) next() <-chan struct{} {
 	return f.changed
 }
 
-// nextOf is next for the changes of a node's assignment only. Most changes are others', and
-// there may be a thousand nodes.
-func (f *fsm) nextOf(node string) <-chan struct{} {
+// nextOf is next for the urgent changes of a node's assignment, and for the changes of the list
+// of nodes. Most changes are neither, and there may be a thousand nodes.
+func (f *fsm) nextOf(node string) (urgent, listed <-chan struct{}) {
 	f.assignedMu.Lock()
 	defer f.assignedMu.Unlock()
 	b, ok := f.assigned[node]
@@ -56,16 +59,21 @@ func (f *fsm) nextOf(node string) <-chan struct{} {
 		b = make(bell)
 		f.assigned[node] = b
 	}
-	return b
+	return b, f.listed
 }
 
-// tell rings for the nodes whose assignments have changed since an index, or that are no
-// more. f.mu is held.
-func (f *fsm) tell(since uint64) {
+// tell wakes the streams whose assignments have changed. f.mu is held.
+func (f *fsm) tell(e state.Effect) {
 	f.assignedMu.Lock()
 	defer f.assignedMu.Unlock()
-	for node, b := range f.assigned {
-		if i := f.st.AssignmentIndex(node); i == 0 || i >= since {
+	if e.Listed {
+		f.listed.ring()
+	}
+	if e.All {
+		e.Nodes = slices.Collect(maps.Keys(f.assigned))
+	}
+	for _, node := range e.Nodes {
+		if b, ok := f.assigned[node]; ok {
 			close(b)
 			delete(f.assigned, node)
 		}
@@ -129,7 +137,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		// A refused command changed nothing: whoever waits for what it was
 		// refused for would be woken by its own trying.
 		f.changed.ring()
-		f.tell(l.Index)
+		f.tell(f.st.Effect())
 	}
 	return r
 }
@@ -166,7 +174,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.st, f.stuck, f.level = st, nil, nil
 	f.changed.ring()
-	f.tell(0)
+	f.tell(state.Effect{All: true})
 	return nil
 }
 

@@ -16,16 +16,25 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
+// planEvery is the least time between two plans in a large cluster. Services that are created
+// together then reach their nodes together.
+const planEvery = 25 * time.Millisecond
+
 // schedule carries out what Plan decides, after each change and when Plan said
 // it would have more to say.
 func (m *Manager) schedule(ctx context.Context) {
 	var planner state.Planner
-	for ctx.Err() == nil {
+	var rest time.Time
+	for sleep.For(ctx, time.Until(rest)) {
 		changed := m.fsm.next()
 		now := time.Now().UnixMilli()
 		var ops []state.ScheduleOp
 		var next int64
-		m.fsm.read(func(s *state.State) { ops, next = planner.Plan(s, now) })
+		m.fsm.read(func(s *state.State) {
+			if ops, next = planner.Plan(s, now); len(ops) > 0 && s.Large(m.cfg.Tuning.LargeAbove) {
+				rest = time.Now().Add(planEvery)
+			}
+		})
 		if len(ops) > 0 {
 			if _, err := m.Propose(ctx, state.Command{Schedule: &state.Schedule{Now: now, Ops: ops}}); err != nil {
 				m.log.Warn("schedule rejected; retrying", "error", err)
@@ -73,16 +82,17 @@ func (m *Manager) awaitReports(ctx context.Context) error {
 	for {
 		m.mu.Lock()
 		over := m.leadership == nil || time.Since(m.began) > m.cfg.Tuning.FirstReports
-		told := maps.Clone(m.told)
-		m.mu.Unlock()
 		if over {
+			m.mu.Unlock()
 			return nil
 		}
+		told := maps.Clone(m.told)
+		m.mu.Unlock()
 		missing, live := false, m.cfg.Liveness()
 		m.fsm.read(func(s *state.State) {
-			missing = slices.ContainsFunc(s.Nodes(), func(n spec.Node) bool {
+			missing = len(s.NodesWhere(func(n *spec.Node) bool {
 				return n.Status == spec.NodeReady && !told[n.ID] && live[n.ID] != spec.PeerDead
-			})
+			})) > 0
 		})
 		if !missing {
 			return nil
@@ -211,10 +221,7 @@ func (m *Manager) faultsByObject(st *state.State) map[string][]*shoalv1.NodeFaul
 		return nil
 	}
 	out := map[string][]*shoalv1.NodeFault{}
-	for _, n := range st.Nodes() {
-		if n.Status != spec.NodeReady {
-			continue
-		}
+	for _, n := range st.NodesWhere(func(n *spec.Node) bool { return n.Status == spec.NodeReady && m.faults[n.ID] != nil }) {
 		for _, f := range m.faults[n.ID] {
 			out[f.Object] = append(out[f.Object], &shoalv1.NodeFault{Node: n.Name, Message: f.Message})
 		}
@@ -222,14 +229,14 @@ func (m *Manager) faultsByObject(st *state.State) map[string][]*shoalv1.NodeFaul
 	return out
 }
 
-// behind names the nodes that a change made at an index concerns and that have
+// behind names the nodes that the last change of a service concerns and that have
 // not said yet that they follow it. Of those that are down nobody waits to hear.
-func (m *Manager) behind(st *state.State, index uint64) []string {
+func (m *Manager) behind(st *state.State, v spec.Service) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var out []string
-	for _, n := range st.Concerned(index) {
-		if n.Status == spec.NodeReady && m.applied[n.ID] < index {
+	for _, n := range st.Awaited(v.ID, func(id string) bool { return m.applied[id] < v.Version }) {
+		if n.Status == spec.NodeReady {
 			out = append(out, n.Name)
 		}
 	}
@@ -240,6 +247,8 @@ func (m *Manager) behind(st *state.State, index uint64) []string {
 func (m *Manager) monitor(ctx context.Context, since time.Time) {
 	t := time.NewTicker(monitorInterval)
 	defer t.Stop()
+	var machines machines
+	defer machines.wg.Wait()
 	for {
 		select {
 		case <-ctx.Done():
@@ -248,7 +257,8 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 		case <-t.C:
 		}
 		var nodes []spec.Node
-		m.fsm.read(func(s *state.State) { nodes = s.Nodes() })
+		var large bool
+		m.fsm.read(func(s *state.State) { nodes, large = s.Nodes(), s.Large(m.cfg.Tuning.LargeAbove) })
 		m.mu.Lock()
 		seen := func(id string) time.Time {
 			if t, ok := m.lastSeen[id]; ok {
@@ -256,7 +266,11 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 			}
 			return since
 		}
-		changes := judge(nodes, m.cfg.Node.ID, seen, m.cfg.Liveness(), m.halting, time.Now(), m.cfg.Tuning)
+		live := m.cfg.Liveness()
+		if large {
+			live = machines.liveness(ctx, nodes, m.cfg.Present, func(id string) bool { return time.Since(seen(id)) > m.cfg.Tuning.DownAfter })
+		}
+		changes := judge(nodes, m.cfg.Node.ID, seen, live, m.halting, time.Now(), m.cfg.Tuning)
 		m.mu.Unlock()
 		if len(changes) == 0 {
 			continue
@@ -273,13 +287,14 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 // judge decides which nodes' status is another now. It is pure.
 func judge(nodes []spec.Node, self string, seen func(string) time.Time, live map[string]spec.Liveness, halting map[string]bool, now time.Time, t Tuning) []state.NodeStatus {
 	type verdict struct {
-		n      spec.Node
+		n      *spec.Node
 		silent time.Duration
 		dead   bool
 	}
 	var vs []verdict
 	dead := 0
-	for _, n := range nodes {
+	for i := range nodes {
+		n := &nodes[i]
 		v := verdict{n: n, silent: now.Sub(seen(n.ID))}
 		v.dead = n.ID != self && (v.silent > t.DownAfter && live[n.ID] == spec.PeerDead || v.silent > t.DownRegardless)
 		if v.dead {

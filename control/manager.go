@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -39,6 +40,9 @@ type Tuning struct {
 	// For how long a new leader waits for the nodes to say how their tasks are before it
 	// says so itself. 0: 2.5 s.
 	FirstReports time.Duration
+	// LargeAbove is the number of nodes above which each gossips only with those that it
+	// shares a network with. 0: state.LargeAbove.
+	LargeAbove int
 }
 
 func (t *Tuning) defaults() {
@@ -55,6 +59,9 @@ func (t *Tuning) defaults() {
 	def(&t.DownRegardless, 15*time.Second)
 	def(&t.Alive, time.Second)
 	def(&t.FirstReports, 2500*time.Millisecond)
+	if t.LargeAbove == 0 {
+		t.LargeAbove = state.LargeAbove
+	}
 }
 
 // ManagerConfig is what a Manager needs.
@@ -74,6 +81,9 @@ type ManagerConfig struct {
 	RaftListener *peer.Conns
 	// Liveness is what this node's gossip holds of the others, by ID.
 	Liveness func() map[string]spec.Liveness
+	// Present reports whether the machine at an address responds, with or without an agent. In a
+	// large cluster it takes the place of Liveness; nil: only silence counts there.
+	Present func(ctx context.Context, addr netip.AddrPort) bool
 	// HostRoutes are prefixes that this machine reaches elsewhere: no new
 	// subnet may overlap one.
 	HostRoutes func() []netip.Prefix
@@ -92,6 +102,8 @@ type Manager struct {
 	raft  *raft.Raft
 	store *store
 	trans *transport
+
+	watching atomic.Int64 // streams of Watch
 
 	mu         sync.Mutex
 	leadership context.Context // of the current term as leader; nil: not leader, or not ready

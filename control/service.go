@@ -256,7 +256,7 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	w.Revision = st.Revision(v.ID)
 	done, total := st.Completed(v.ID)
 	w.Completed, w.ToComplete = int32(done), int32(total)
-	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.m.behind(st, v.Version), faults[v.ID]
+	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.m.behind(st, v), faults[v.ID]
 	if v.Spec.Attaches() {
 		countBackends(st, w)
 	}
@@ -533,79 +533,6 @@ func clusterInfo(c state.Cluster) *shoalv1.Cluster {
 	for _, p := range c.Pools {
 		out.AddressPools = append(out.AddressPools, p.String())
 	}
-	return out
-}
-
-// Assignments streams a node's assignment while this manager leads.
-func (s *service) Assignments(ctx context.Context, req *connect.Request[shoalv1.AssignmentsRequest], stream *connect.ServerStream[shoalv1.AssignmentsResponse]) error {
-	term, err := s.m.sureTerm()
-	if err != nil {
-		return err
-	}
-	alive := time.NewTicker(s.m.cfg.Tuning.Alive)
-	defer alive.Stop()
-	var sent uint64              // index of the last message
-	var networks map[string]bool // that it had
-	for first := true; ; first = false {
-		changed := s.m.fsm.nextOf(req.Msg.Node)
-		var a state.Delta
-		var index uint64
-		var err error
-		s.m.fsm.read(func(st *state.State) {
-			// Nothing of this node's has changed: most changes are others'.
-			if index = st.AssignmentIndex(req.Msg.Node); first || index != sent {
-				since := sent
-				if !req.Msg.Deltas {
-					since = 0
-				}
-				a, err = st.AssignmentSince(req.Msg.Node, since, networks)
-			}
-		})
-		if err != nil {
-			return rpcError(err)
-		}
-		if first || index != sent {
-			if err := stream.Send(assignment(a)); err != nil {
-				return err
-			}
-			sent, networks = index, make(map[string]bool, len(a.Networks))
-			for _, n := range a.Networks {
-				networks[n.ID] = true
-			}
-		}
-	wait:
-		for {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-term.Done():
-				return errNotLeader()
-			case <-changed:
-				break wait
-			case <-alive.C:
-				if err := stream.Send(&shoalv1.AssignmentsResponse{Index: sent, Unchanged: true}); err != nil {
-					return err
-				}
-			}
-		}
-	}
-}
-
-func assignment(a state.Delta) *shoalv1.AssignmentsResponse {
-	out := &shoalv1.AssignmentsResponse{Index: a.Index, Since: a.Since, Gone: a.Gone, Cluster: clusterInfo(a.Cluster)}
-	for _, t := range a.Tasks {
-		out.Tasks = append(out.Tasks, api.Task(t))
-	}
-	for _, n := range a.Networks {
-		out.Networks = append(out.Networks, api.Network(n))
-	}
-	for _, v := range a.Services {
-		out.Services = append(out.Services, api.Service(v, 0))
-	}
-	for _, n := range a.Nodes {
-		out.Nodes = append(out.Nodes, api.Node(n))
-	}
-	out.Trust, out.Level = TrustInfo(a.Trust), int32(a.Level)
 	return out
 }
 

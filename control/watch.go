@@ -18,9 +18,11 @@ import (
 
 const (
 	maxWatched = 1000 // objects of one stream
-	// Looking at what is watched takes one part in watchShare of a processor at most: in
-	// a cluster of a thousand nodes there is something new all the time.
+	// All streams together take one part in watchShare of a processor, unless that would delay
+	// them by more than watchDelay: in a cluster of a thousand nodes there is something new all
+	// the time.
 	watchShare = 5
+	watchDelay = 250 * time.Millisecond
 )
 
 // Watch streams how some services and tasks are, until the client has enough or another
@@ -38,13 +40,18 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 	}
 	alive := time.NewTicker(s.m.cfg.Tuning.Alive)
 	defer alive.Stop()
+	s.m.watching.Add(1)
+	defer s.m.watching.Add(-1)
 	var sent []byte
 	for again := true; ; {
 		changed, news := s.m.fsm.next(), s.m.news()
 		began := time.Now()
 		var now *shoalv1.WatchResponse
+		var work time.Duration
 		if err := s.read(func(st *state.State) (err error) {
+			locked := time.Now()
 			now, err = s.watched(st, req.Msg)
+			work = time.Since(locked)
 			return err
 		}); err != nil {
 			return err
@@ -59,7 +66,7 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 			}
 			sent = b
 		}
-		if !sleep.For(ctx, (watchShare-1)*time.Since(began)) {
+		if !sleep.For(ctx, max((watchShare-1)*time.Since(began), min(watchShare*work*time.Duration(s.m.watching.Load()), watchDelay))) {
 			return ctx.Err()
 		}
 		again = false

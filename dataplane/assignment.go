@@ -2,6 +2,8 @@ package dataplane
 
 import (
 	"slices"
+	"sort"
+	"strings"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -14,6 +16,10 @@ type Assignment struct {
 	Services []spec.Service `json:"services"`
 	Nodes    []spec.Node    `json:"nodes"`
 	Level    int            `json:"level,omitempty"` // feature level of the cluster
+	// Large: the node deals only with its Partners. Hosts has the sorted IDs of the nodes with
+	// tasks on each of the Networks then.
+	Large bool                `json:"large,omitempty"`
+	Hosts map[string][]string `json:"hosts,omitempty"`
 	// told identifies the last complete assignment, to which this one adds changes; nil: read
 	// from disk. Between two complete assignments, equal Versions mean equal content.
 	told *uint64
@@ -46,6 +52,56 @@ func (a *Assignment) Network(id string) (spec.Network, bool) {
 		}
 	}
 	return spec.Network{}, false
+}
+
+// Node returns a node by ID, or nil.
+func (a *Assignment) Node(id string) *spec.Node {
+	if i, ok := sort.Find(len(a.Nodes), func(i int) int { return strings.Compare(id, a.Nodes[i].ID) }); ok {
+		return &a.Nodes[i]
+	}
+	return nil
+}
+
+// SameNodes reports whether two assignments share their list of nodes. An assignment shares it
+// with the one before unless a node has changed.
+func (a *Assignment) SameNodes(b *Assignment) bool {
+	return a != nil && b != nil && len(a.Nodes) == len(b.Nodes) && len(a.Nodes) > 0 && &a.Nodes[0] == &b.Nodes[0]
+}
+
+// Everywhere returns the IDs of the networks that all nodes have, because of a published port.
+func (a *Assignment) Everywhere() []string {
+	var out []string
+	for i := range a.Services {
+		if id := a.Services[i].Ingress; id != "" {
+			out = append(out, id)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// Partners returns a node and the nodes that it exchanges packets with. In a cluster that isn't
+// large, and for a node with a task behind a published port, these are all nodes.
+func (a *Assignment) Partners(self string) []*spec.Node {
+	if !a.Large || slices.ContainsFunc(a.Everywhere(), func(id string) bool { return slices.Contains(a.Hosts[id], self) }) {
+		out := make([]*spec.Node, len(a.Nodes))
+		for i := range a.Nodes {
+			out[i] = &a.Nodes[i]
+		}
+		return out
+	}
+	ids := []string{self}
+	for _, hosts := range a.Hosts {
+		ids = append(ids, hosts...)
+	}
+	slices.Sort(ids)
+	var out []*spec.Node
+	for _, id := range slices.Compact(ids) {
+		if n := a.Node(id); n != nil {
+			out = append(out, n)
+		}
+	}
+	return out
 }
 
 // hostPorts returns the ports that tasks publish on their own node, by task ID: those of the

@@ -41,21 +41,28 @@ type managers struct {
 	services []spec.Service
 	agents   []netip.AddrPort
 	labels   spec.NodeLabels
+	partners []*spec.Node
+	entries  []string
 }
 
-func (k *managers) take(a *Assignment, present map[string]bool) {
+func (k *managers) take(in inputs, present map[string]bool) {
+	a := in.assigned
 	if k.of == a && maps.Equal(k.present, present) {
 		return
 	}
-	*k = managers{of: a, present: present}
+	if !a.SameNodes(k.of) {
+		k.agents = make([]netip.AddrPort, 0, 2*len(a.Nodes))
+		for i := range a.Nodes {
+			n := &a.Nodes[i]
+			k.agents = append(k.agents, AgentPorts(n.Addr, n.ControlPort, n.GossipPort)...)
+			k.agents = append(k.agents, AgentPorts(n.ListenAddr, n.ControlPort, n.GossipPort)...)
+		}
+	}
+	*k = managers{of: a, present: present, agents: slices.Clip(k.agents), partners: a.Partners(in.self)}
 	for _, n := range a.Networks {
 		if present[n.ID] && n.Wired() {
 			k.networks = append(k.networks, n)
 		}
-	}
-	for _, n := range a.Nodes {
-		k.agents = append(k.agents, AgentPorts(n.Addr, n.ControlPort, n.GossipPort)...)
-		k.agents = append(k.agents, AgentPorts(n.ListenAddr, n.ControlPort, n.GossipPort)...)
 	}
 	k.services = make([]spec.Service, 0, len(a.Services))
 	for i := range a.Services {
@@ -66,13 +73,23 @@ func (k *managers) take(a *Assignment, present map[string]bool) {
 	spec.SortNetworks(k.networks)
 	spec.SortServices(k.services)
 	k.labels = spec.LabelsFor(k.services, a.Nodes)
+	if len(k.partners) < len(a.Nodes) && slices.ContainsFunc(k.services, func(s spec.Service) bool { return s.Ingress != "" && len(s.Spec.Balance.Prefer) > 0 }) {
+		rest := k.partners
+		for i := range a.Nodes {
+			if n := &a.Nodes[i]; len(rest) > 0 && rest[0] == n {
+				rest = rest[1:]
+			} else if n.Status == spec.NodeReady {
+				k.entries = append(k.entries, n.ID)
+			}
+		}
+	}
 }
 
 // met reports whether gossip has heard from every ready node. The peer through which a
 // restarted agent rejoins may leave out a node that it suspects just then, for example during
 // an upgrade; the tasks there would be missing from the View.
 func (in inputs) met() bool {
-	for _, n := range in.assigned.Nodes {
+	for _, n := range in.assigned.Partners(in.self) {
 		if n.ID != in.self && n.Status == spec.NodeReady && !slices.ContainsFunc(in.gossip.Members, func(m gossip.Member) bool {
 			return m.Peer.ID == n.ID && (m.Epoch > 0 || m.Liveness == spec.PeerDead)
 		}) {
@@ -94,6 +111,7 @@ func compose(in inputs) *spec.View {
 		Underlay: in.underlay, Encryption: in.encryption, EncryptAll: in.encryptAll,
 		Complete: in.assigned.Known() && in.gossip != nil && in.gossip.Synced && in.adopted && (!in.first || in.met()),
 	}
+	k := cmp.Or(in.managers, &managers{})
 	present := map[string]bool{}
 	for _, s := range in.sandboxes {
 		for _, a := range s.Attachments {
@@ -120,12 +138,12 @@ func compose(in inputs) *spec.View {
 				}
 			}
 		}
-		k := cmp.Or(in.managers, &managers{})
-		k.take(in.assigned, present)
-		v.Networks, v.Services, v.Agents, v.Labels = k.networks, k.services, slices.Concat(k.agents, in.own), k.labels
+		k.take(in, present)
+		v.Networks, v.Services, v.Agents, v.Labels = k.networks, k.services, append(k.agents, in.own...), k.labels
+		v.Entries = k.entries
 	}
 	if in.gossip != nil {
-		v.Peers = peers(in)
+		v.Peers = peers(in, k.partners)
 		// Count first, to allocate once: there may be 100,000 endpoints.
 		n := 0
 		for i := range in.gossip.Endpoints {
@@ -180,14 +198,14 @@ func AgentPorts(at netip.Addr, ports ...int) (out []netip.AddrPort) {
 // peers returns the managers' nodes with the liveness that gossip reports. A node that gossip
 // hasn't heard from counts as dead. Gossip members that the managers don't list are ignored, so
 // that announcing itself doesn't make a machine a node.
-func peers(in inputs) []spec.Peer {
+func peers(in inputs, partners []*spec.Node) []spec.Peer {
 	heard := make(map[string]spec.Peer, len(in.gossip.Members))
 	for _, m := range in.gossip.Members {
 		heard[m.Peer.ID] = m.Peer
 	}
-	var out []spec.Peer
+	out := slices.Grow([]spec.Peer(nil), len(partners))
 	if in.assigned != nil {
-		for _, n := range in.assigned.Nodes {
+		for _, n := range partners {
 			p := spec.Peer{ID: n.ID, Name: n.Name, Number: n.Number, Addr: n.Addr, Liveness: spec.PeerDead, ControlPort: n.ControlPort, GossipPort: n.GossipPort, Keys: spec.ToPeerKeys(n.EncryptionKeys)}
 			if n.DataPathAddr.IsValid() {
 				p.Addr = n.DataPathAddr

@@ -45,6 +45,9 @@ const (
 	lookAgain  = 300 * time.Millisecond
 )
 
+// gather is how long a busy node of a large cluster collects changes for one View.
+const gather = 500 * time.Millisecond
+
 // Config configures a Dataplane.
 type Config struct {
 	Self     string // this node's ID
@@ -56,13 +59,14 @@ type Config struct {
 	Policy   policy.Dataplane   // nil: everything is allowed
 	// Watch reports changes in the kernel until ctx ends; nil: the planes poll only.
 	Watch   func(ctx context.Context, changed func([]overlay.Change))
+	Poll    time.Duration // between passes that nothing asked for; 0: reconcile.DefaultPeriod
 	Sources Sources
 	OnPass  func(plane string, p reconcile.Pass) // called after each pass of a plane
 	Log     *slog.Logger
 }
 
 // Sources provides what Views are composed of, besides gossip, and receives the results. All
-// methods but Gone are called from one goroutine.
+// methods but Assigned and Gone are called from one goroutine.
 type Sources interface {
 	// Here returns what this node knows without the cluster.
 	Here() Here
@@ -116,9 +120,10 @@ type Dataplane struct {
 	progress *progress
 	view     atomic.Pointer[spec.View] // the newest, as all planes but the overlay get it
 	made     made
-	waited   atomic.Bool  // a View was complete, or meetWait is over
-	namesDue atomic.Bool  // namesWait is over: answer from incomplete Views, too
-	changed  atomic.Int64 // end of the last pass that changed the kernel; Unix nanoseconds
+	wakes    atomic.Uint64 // calls of Wake
+	waited   atomic.Bool   // a View was complete, or meetWait is over
+	namesDue atomic.Bool   // namesWait is over: answer from incomplete Views, too
+	changed  atomic.Int64  // end of the last pass that changed the kernel; Unix nanoseconds
 }
 
 // made is what the planes' desired states were last derived from. Only the composing
@@ -133,11 +138,12 @@ type made struct {
 func New(cfg Config) *Dataplane {
 	d := &Dataplane{cfg: cfg, wake: make(chan struct{}, 1)}
 	options := func(i int) reconcile.Options {
-		return reconcile.Options{Log: cfg.Log, OnPass: func(p reconcile.Pass) { d.passed(i, p) }}
+		return reconcile.Options{Period: cfg.Poll, Log: cfg.Log, OnPass: func(p reconcile.Pass) { d.passed(i, p) }}
 	}
-	d.Overlay = newLoop(part[overlay.State]{"overlay", overlay.Desired, overlay.Reads, d.readsWires}, overlay.NewTarget(cfg.Overlay), options(0))
+	d.Overlay = newLoop(part[overlay.State]{"overlay", new(overlay.Memo).Desired, overlay.Reads, d.readsWires}, overlay.NewTarget(cfg.Overlay), options(0))
 	d.VIP = newLoop(part[vip.State]{"vip", vip.Desired, vip.Reads, d.readsVIPs}, vip.Target{Dataplane: cfg.VIP}, options(1))
 	d.Ingress = newLoop(part[ingress.State]{"ingress", ingress.Desired, 0, d.readsPorts}, ingress.Target{Dataplane: cfg.Ingress}, options(2))
+	d.VIP.update = vip.State.Update
 	d.planes = []Plane{d.Overlay, d.VIP}
 	if cfg.Ingress != nil {
 		d.planes = append(d.planes, d.Ingress)
@@ -162,6 +168,7 @@ func (d *Dataplane) View() *spec.View { return d.view.Load() }
 
 // Wake requests a new View, because a source has changed.
 func (d *Dataplane) Wake() {
+	d.wakes.Add(1)
 	select {
 	case d.wake <- struct{}{}:
 	default:
@@ -187,6 +194,15 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 			return
 		case <-d.wake:
 		case <-g.Changed():
+		}
+		if d.made.of != nil && d.made.of.Large && !sleep.Behind(ctx, gather) {
+			return
+		}
+		for _, ch := range []<-chan struct{}{d.wake, g.Changed()} {
+			select {
+			case <-ch: // this View has it
+			default:
+			}
 		}
 		if gone := d.compose(); len(gone) > 0 {
 			wg.Go(func() { d.cfg.Sources.Gone(ctx, gone) })
@@ -249,7 +265,7 @@ func (d *Dataplane) readsWires(c overlay.Change) bool {
 func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 	var ticket uint64
 	d.progress.update(func(p *progress) { ticket = p.requested })
-	src := d.cfg.Sources
+	wakes, src := d.wakes.Load(), d.cfg.Sources
 	here, assigned, snap := src.Here(), src.Assigned(), d.gossip.Snapshot()
 	v := compose(inputs{
 		self: d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
@@ -294,7 +310,10 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		if p.routed == nil {
 			return
 		}
-		changed := differs(shown, d.made.shown)
+		changed := changed
+		if shown != v || d.made.shown != d.made.view {
+			changed = differs(shown, d.made.shown)
+		}
 		for _, plane := range d.planes[1:] {
 			gens = append(gens, plane.want(shown, changed)())
 		}
@@ -304,10 +323,10 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 			// which completes the tickets.
 			return
 		}
-		p.composed, p.want = ticket, gens
+		p.composed, p.want, p.of = ticket, gens, sourced{wakes, assigned, snap.Rev, d.gossip}
 		p.pending = append(p.pending, appliedRev{snap.Rev, gens})
 	})
-	if is := d.view.Load(); differs(is, was).In(spec.ChangedSelf | spec.ChangedServices) {
+	if is := d.view.Load(); changed.In(spec.ChangedSelf | spec.ChangedServices) {
 		gone = vipsGone(was, is)
 	}
 	d.made.of, d.made.view = assigned, v

@@ -35,6 +35,10 @@ type Loop[S any] struct {
 	*reconcile.Loop[S, S]
 	part[S]
 	seen atomic.Pointer[S]
+	// update is desired for a View that differs on some networks only; nil: the package has none.
+	update func(was S, v *spec.View, networks map[string]bool) S
+	made   S
+	madeOf *spec.View
 }
 
 // part describes a package as a Plane.
@@ -58,7 +62,13 @@ func (l *Loop[S]) want(v *spec.View, changed spec.Change) (set func() uint64) {
 	if l.reads != 0 && !changed.In(l.reads) {
 		return l.Keep
 	}
-	s := l.desired(v)
+	var s S
+	if l.update != nil && l.madeOf != nil && !changed.In(spec.ChangedSelf|spec.ChangedPeers) {
+		s = l.update(l.made, v, v.ChangedOn(l.madeOf))
+	} else {
+		s = l.desired(v)
+	}
+	l.made, l.madeOf = s, v
 	return func() uint64 { return l.Set(s) }
 }
 

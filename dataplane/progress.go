@@ -17,6 +17,7 @@ type progress struct {
 	composed  uint64 // newest ticket that a View has covered
 	// want are the planes' generations of the newest View, have those of their newest passes.
 	want, have generations
+	of         sourced      // of that View
 	pending    []appliedRev // Views not applied yet, oldest first
 	// views are the Views that the overlay hasn't applied yet, oldest first. routed are the
 	// endpoints that have routes and keep them: they are in the last applied View and in all
@@ -26,6 +27,14 @@ type progress struct {
 	wanted routes // of the newest
 	routed routes
 	held   bool
+}
+
+// sourced is what a View was composed of.
+type sourced struct {
+	wakes    uint64
+	assigned *Assignment
+	rev      uint64 // of the snapshot
+	gossip   Gossip // nil: there was no View yet
 }
 
 type pendingView struct {

@@ -15,13 +15,17 @@ import (
 // WireTimeout is how long Wired waits for interfaces and routes that fail.
 const WireTimeout = 15 * time.Second
 
-// Applied waits until the kernel matches a View that was composed after the call.
+// Applied waits until the kernel matches a View that has all changes of the sources up to the call.
 func (d *Dataplane) Applied(ctx context.Context) error {
-	t := d.progress.ticket()
-	d.Wake()
-	var want generations
-	if err := d.progress.await(ctx, func(p *progress) bool { want = p.want; return p.composed >= t }); err != nil {
-		return err
+	d.progress.mu.Lock()
+	want, of := d.progress.want, d.progress.of
+	d.progress.mu.Unlock()
+	if of.gossip == nil || of.wakes != d.wakes.Load() || of.assigned != d.cfg.Sources.Assigned() || of.rev != of.gossip.Snapshot().Rev {
+		t := d.progress.ticket()
+		d.Wake()
+		if err := d.progress.await(ctx, func(p *progress) bool { want = p.want; return p.composed >= t }); err != nil {
+			return err
+		}
 	}
 	return d.progress.await(ctx, func(p *progress) bool { return p.have.reached(want) })
 }

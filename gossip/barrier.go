@@ -49,17 +49,21 @@ const (
 // dies or leaves meanwhile is not waited for. This node's own data plane is the
 // caller's to watch.
 func (g *Gossip) Barrier(ctx context.Context) (missing []string, err error) {
-	return g.barrier(ctx, g.living)
+	return g.BarrierOn(ctx, nil)
 }
 
-// barrier is Barrier for some peers, which whom lists under mu.
-func (g *Gossip) barrier(ctx context.Context, whom func() []peerAddr) (missing []string, err error) {
+// barrier is Barrier without a Scope.
+func (g *Gossip) barrier(ctx context.Context) (missing []string, err error) {
 	b := &barrier{left: map[string]bool{}, wake: make(chan struct{}, 1)}
 	id := g.newID()
 	g.mu.Lock()
+	if g.scoped() {
+		g.mu.Unlock()
+		return nil, errRescoped
+	}
 	self := g.recs[g.cfg.NodeID]
 	m := message{header: g.header(msgBarrier), id: id, epoch: self.epoch, seq: self.seq}
-	for _, p := range whom() {
+	for _, p := range g.living() {
 		b.left[p.id] = true
 	}
 	g.acks[id] = b
@@ -94,6 +98,10 @@ func (g *Gossip) barrier(ctx context.Context, whom func() []peerAddr) (missing [
 		}
 		var to []peerAddr
 		g.mu.Lock()
+		if g.scoped() {
+			g.mu.Unlock()
+			return nil, errRescoped
+		}
 		for p := range b.left {
 			addr, ok := g.addrOf(p)
 			if !ok {
@@ -220,6 +228,8 @@ func (g *Gossip) Applied(rev uint64) {
 			ready = append(ready, g.release(n)...)
 		}
 	}
+	statuses := g.confirmShares()
 	g.mu.Unlock()
 	g.sendAcks(ready)
+	g.sendAll(statuses)
 }

@@ -52,13 +52,16 @@ const (
 	msgState                         // body: all records in short; in memberlist's push/pull
 	msgHave                          // body: some records in short
 	msgMeta                          // body: the metadata last heard of the node that this is for
+	msgShare                         // body: delta, cover
+	msgStatus                        // body: status
+	msgSilent                        // body: ID of a node that doesn't answer the sender
 )
 
 func (t msgType) String() string {
-	if t < msgDelta || t > msgMeta {
+	if t < msgDelta || t > msgSilent {
 		return fmt.Sprintf("type(%d)", byte(t))
 	}
-	return [...]string{"delta", "digest", "digest sum", "digest reply", "fetch", "fetch reply", "barrier", "barrier ack", "state", "have", "metadata"}[t-1]
+	return [...]string{"delta", "digest", "digest sum", "digest reply", "fetch", "fetch reply", "barrier", "barrier ack", "state", "have", "metadata", "share", "status", "silent node"}[t-1]
 }
 
 // Bounds of decoded values.
@@ -112,6 +115,8 @@ type message struct {
 	meta    []byte // sealed
 	wants   []want
 	deltas  []*delta
+	status  status
+	node    string
 }
 
 // ---- encoding ----
@@ -256,6 +261,12 @@ func (m *message) encode() []byte {
 		return appendDigest(b, m.digest)
 	case msgMeta:
 		return appendBlob(b, m.meta)
+	case msgShare:
+		return appendShare(b, m.deltas[0])
+	case msgStatus:
+		return appendStatus(b, m.status)
+	case msgSilent:
+		return appendString(b, m.node)
 	}
 	b = binary.AppendUvarint(b, m.id)
 	switch m.typ {
@@ -556,6 +567,12 @@ func decode(b []byte) (*message, error) {
 		m.digest = r.digest()
 	case msgMeta:
 		m.meta = bytes.Clone(r.blob(maxMeta))
+	case msgShare:
+		m.deltas = []*delta{r.share()}
+	case msgStatus:
+		m.status = r.status()
+	case msgSilent:
+		m.node = r.id()
 	case msgDigest, msgDigestSum, msgDigestRep, msgFetch, msgFetchReply, msgBarrier, msgBarrierAck:
 		m.id = r.uvarint()
 	default:

@@ -240,7 +240,17 @@ func FuzzDecode(f *testing.F) {
 	for i := range 40 {
 		f.Add(rapid.Custom(drawMessage).Example(i).encode())
 	}
+	share := &delta{node: "node01", epoch: 1, seq: 1, full: true, cover: cover{to: "node02", networks: []string{"a", "b"}}.encode()}
+	f.Add(share.cover)
+	for _, typ := range []msgType{msgShare, msgStatus, msgSilent} {
+		f.Add((&message{header: header{typ, "node01", nodeAddr(1)}, deltas: []*delta{share}, status: status{ask: true, seq: 3, proof: share}, node: "node03"}).encode())
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
+		if c, err := decodeCover(b); err == nil {
+			if again, err := decodeCover(c.encode()); err != nil || !reflect.DeepEqual(c, again) {
+				t.Fatalf("%+v became %+v: %v", c, again, err)
+			}
+		}
 		m, err := decode(b)
 		if err != nil {
 			return

@@ -67,6 +67,15 @@
 // reply, "I don't hold you for a living member", which makes the asker join
 // again.
 //
+// # Large clusters
+//
+// Everything above costs each node as much as the whole cluster has. So in a
+// large cluster the managers give each node a [Scope], and it talks only to its
+// partners: the nodes that it shares a network with. It sends each partner its
+// share of the record (share.go), and pings its successor on each network
+// (watch.go). memberlist only carries the messages then. Partners need no
+// manager to keep each other's endpoints and liveness up to date.
+//
 // # Trust
 //
 // Who is a node, where, and which key it signs with, the managers say

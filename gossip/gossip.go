@@ -61,11 +61,13 @@ type Gossip struct {
 	addr   netip.AddrPort
 	maxUDP int // largest message that fits a packet beside the framing
 
-	changed chan struct{}
-	rejoin  chan struct{} // wakes the rejoin loop
-	metas   chan struct{} // wakes the loop that advertises metadata
-	ids     atomic.Uint64 // of requests; begins at random
-	stats   counters
+	changed  chan struct{}
+	rejoin   chan struct{} // wakes the rejoin loop
+	metas    chan struct{} // wakes the loop that advertises metadata
+	sharing  chan struct{} // wakes the loop that sends shares
+	rescoped chan struct{} // tells Run that the cluster became large or small
+	ids      atomic.Uint64 // of requests; begins at random
+	stats    counters
 
 	life struct {
 		sync.Mutex
@@ -118,8 +120,10 @@ type Gossip struct {
 	waiters map[waiterKey]*waiter
 	acks    map[uint64]*barrier
 	dirty   bool // peers differ from the file
-	// everywhere are the networks that every node has
-	everywhere map[string]bool
+	// partners has the same keys as members; nil: there is no Scope
+	partners map[string]*partner
+	pace     pace
+	waits    []*partnerWait
 	// remembered: from the file, and not recalled yet
 	remembered map[string]keptRecord
 	// epochDue: the epoch differs from the file
@@ -147,6 +151,7 @@ func Open(cfg Config) (*Gossip, error) {
 		cfg: cfg, tune: cfg.Tuning.withDefaults(), log: cfg.Log.With("component", "gossip"),
 		folder:  filepath.Join(cfg.DataDir, "gossip"),
 		changed: make(chan struct{}, 1), rejoin: make(chan struct{}, 1), metas: make(chan struct{}, 1),
+		sharing: make(chan struct{}, 1), rescoped: make(chan struct{}, 1),
 		reliable: make(chan struct{}, reliableParallel), serving: make(chan struct{}, serveMax), fetching: make(chan struct{}, fetchMax),
 		name: cfg.Name, number: cfg.Number, role: cfg.Role,
 		rev:     1,
@@ -272,21 +277,14 @@ func (g *Gossip) Run(ctx context.Context) error {
 	tr := track(inner, g.wall)
 	g.tr.Store(tr)
 	logger, sink := newLogger(g.log)
-	conf := g.memberlistConfig(tr)
-	conf.Logger = logger
-	ml, err := memberlist.Create(conf)
-	if err == nil {
-		g.ml.Store(ml)
-		g.spawn(g.rejoinLoop)
-		g.spawn(g.detectLoop)
-		g.spawn(g.digestLoop)
-		g.spawn(g.syncLoop)
-		g.spawn(g.metaLoop)
-		g.spawn(g.janitorLoop)
-		g.spawn(g.keepLoop)
-		<-ctx.Done()
-	} else {
-		err = fmt.Errorf("gossip: start memberlist: %w", err)
+	g.spawn(g.syncLoop)
+	g.spawn(g.janitorLoop)
+	g.spawn(g.keepLoop)
+	var err error
+	for err == nil && ctx.Err() == nil {
+		conf := g.memberlistConfig(borrowed{tr})
+		conf.Logger = logger
+		err = g.runMemberlist(ctx, conf)
 	}
 
 	// From here on spawn refuses.
@@ -294,16 +292,52 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.life.ctx = nil
 	g.life.Unlock()
 	cancel()
-	if ml != nil {
-		ml.Shutdown()
-	} else {
-		tr.Shutdown()
-	}
+	_ = tr.Shutdown()
 	g.life.wg.Wait()
 	sink.closed.Store(true)
 	g.savePeers()
 	g.keep()
 	return err
+}
+
+// borrowed is a transport that outlives its memberlist.
+type borrowed struct{ *tracked }
+
+// Shutdown implements memberlist.Transport.
+func (borrowed) Shutdown() error { return nil }
+
+// runMemberlist runs memberlist, and the loops that use it, until ctx ends or the cluster becomes
+// large or small. memberlist can't forget members, so each change needs a new one.
+func (g *Gossip) runMemberlist(ctx context.Context, conf *memberlist.Config) error {
+	g.mu.Lock()
+	select {
+	case <-g.rescoped:
+	default:
+	}
+	loops := []func(context.Context){g.rejoinLoop, g.detectLoop, g.digestLoop, g.metaLoop}
+	if g.scoped() {
+		// It only carries messages.
+		conf.ProbeInterval, conf.GossipInterval, conf.PushPullInterval = 0, 0, 0
+		loops = []func(context.Context){g.shareLoop, g.watchLoop}
+		g.own.Reset()
+		g.relay.Reset()
+	}
+	g.mu.Unlock()
+	ml, err := memberlist.Create(conf)
+	if err != nil {
+		return fmt.Errorf("gossip: start memberlist: %w", err)
+	}
+	g.ml.Store(ml)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, loop := range loops {
+		g.spawn(func(context.Context) { loop(ctx) })
+	}
+	select {
+	case <-ctx.Done():
+	case <-g.rescoped:
+	}
+	return ml.Shutdown()
 }
 
 func (g *Gossip) memberlistConfig(tr memberlist.Transport) *memberlist.Config {
@@ -510,6 +544,7 @@ func (g *Gossip) writeOwn(want map[string]spec.Endpoint, left bool) *delta {
 		return nil
 	}
 	g.signRecord(d)
+	g.shareChange(d)
 	self.prune(now, g.tune.TombstoneMax, g.tune.TombstoneAge)
 	self.rev = g.bump()
 	g.stats.ownChanges.Add(uint64(len(d.changes)))
@@ -600,6 +635,9 @@ func (g *Gossip) SetPath(mtu int, answers bool) {
 	same := g.meta.path == said
 	if !same {
 		g.meta.path = said
+		for _, p := range g.partners {
+			g.shareAnew(p)
+		}
 		g.bump()
 	}
 	g.mu.Unlock()
@@ -685,7 +723,7 @@ func (g *Gossip) Forget(nodeID string) {
 	}
 	delete(g.recs, nodeID)
 	if m != nil {
-		if m.up {
+		if m.up || g.scoped() {
 			m.forgotten = true // memberlist will not introduce it again
 		} else {
 			delete(g.members, nodeID)
@@ -717,6 +755,13 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	g.publishMu.Unlock()
 	ml := g.ml.Load()
 	if ml == nil || g.running() == nil {
+		return nil
+	}
+	if dir := g.dir.Load(); dir != nil && dir.scope != nil {
+		// Partners that don't answer have dropped this node, because the managers told them to.
+		wait, cancel := context.WithTimeout(ctx, graceRounds*g.tune.PingInterval)
+		defer cancel()
+		_, _ = g.Barrier(wait)
 		return nil
 	}
 	timeout := 5 * time.Second

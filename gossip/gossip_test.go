@@ -433,9 +433,9 @@ func TestRestartKeepsEndpointsUntilItSpeaks(t *testing.T) {
 func TestEpochLost(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
-	for range 3 {
+	for i := range 3 {
 		c.kill(2)
-		c.start(2, addrs(1)...).put(1, 2, 3)
+		c.start(2, addrs(1)...).put(1, 2, 3+i) // so that the others agree only with the new epoch
 		c.eventually(10*time.Second, "restart", c.agreed)
 	}
 	c.kill(2)

@@ -68,6 +68,7 @@ func (g *Gossip) count() {
 		}
 	}
 	g.nodes.Store(n)
+	g.progressed() // nobody waits for the dead
 }
 
 // delegate is what memberlist calls. Events come under its node lock.
@@ -141,6 +142,10 @@ func (g *Gossip) memberUp(n *memberlist.Node, join bool) {
 	addr := netip.AddrPortFrom(ip.Unmap(), n.Port)
 	said := g.wall.said(n.Name, n.Meta)
 	g.mu.Lock()
+	if g.scoped() {
+		g.mu.Unlock()
+		return
+	}
 	m := g.members[n.Name]
 	if m == nil {
 		m = &member{}
@@ -194,7 +199,7 @@ func (g *Gossip) memberDown(id string) {
 	}
 	g.mu.Lock()
 	m := g.members[id]
-	if m == nil {
+	if m == nil || g.scoped() {
 		g.mu.Unlock()
 		return
 	}
@@ -380,7 +385,7 @@ func (g *Gossip) ping(id string, addr netip.AddrPort, stalledNow bool) {
 		return
 	}
 	m.pinging = false
-	if m.addr != addr {
+	if m.addr != addr || g.scoped() {
 		return
 	}
 	before := m.liveness()
@@ -407,11 +412,7 @@ func (g *Gossip) ping(id string, addr netip.AddrPort, stalledNow bool) {
 			}
 		}
 	}
-	if after := m.liveness(); after != before {
-		g.count()
-		g.bump()
-		g.log.Info("node state changed", "node", id, "state", after.String(), "was", before.String())
-	}
+	g.noteLiveness(id, m, before)
 }
 
 // janitorLoop drops what has become old.
@@ -436,6 +437,7 @@ func (g *Gossip) tidy(now time.Time) {
 	changed := false
 	for id, m := range g.members {
 		switch {
+		case g.scoped(): // the managers say who the partners are
 		case m.left && now.Sub(m.since) > leftKept,
 			!m.reachable() && !m.up && now.Sub(m.since) > g.tune.ForgetAfter:
 			delete(g.members, id)

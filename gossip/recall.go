@@ -27,6 +27,7 @@ type keptRecord struct {
 	Addr  netip.AddrPort `json:"addr"`
 	MTU   int            `json:"mtu,omitempty"` // bytes, of the path to it; 0: not said
 	Delta []byte         `json:"delta"`
+	Cover []byte         `json:"cover,omitempty"` // if it is a share
 
 	d *delta
 }
@@ -36,6 +37,7 @@ type keptRecord struct {
 const (
 	keepInterval = time.Second
 	keepShare    = 50
+	keepScoped   = 5 * time.Second // the interval with a Scope
 )
 
 func loadRecords(dir string) (map[string]keptRecord, error) {
@@ -51,6 +53,7 @@ func loadRecords(dir string) (map[string]keptRecord, error) {
 			err = fmt.Errorf("gossip: a record of %s in %s is damaged", k.Addr, filepath.Join(dir, "records.json"))
 			continue
 		}
+		k.d.cover = k.Cover
 		out[k.d.node] = k
 	}
 	return out, err
@@ -63,6 +66,9 @@ func (g *Gossip) keepLoop(ctx context.Context) {
 		start := time.Now()
 		g.keep()
 		wait = max(keepInterval, keepShare*time.Since(start))
+		if d := g.dir.Load(); d != nil && d.scope != nil {
+			wait = max(wait, keepScoped)
+		}
 	}
 }
 
@@ -107,7 +113,7 @@ func (g *Gossip) keep() {
 	g.mu.Unlock()
 	slices.SortFunc(list, func(a, b keptRecord) int { return strings.Compare(a.d.node, b.d.node) })
 	for i, k := range list {
-		list[i].Delta = appendDelta(nil, k.d)
+		list[i].Delta, list[i].Cover = appendDelta(nil, k.d), k.d.cover
 	}
 	b, err := json.Marshal(recordsFile{list})
 	if err == nil {
@@ -145,14 +151,16 @@ func (g *Gossip) Recall() {
 		}
 		g.mu.Lock()
 		m, r := g.members[id], g.recs[id]
-		if m != nil && !m.reachable() {
+		if m != nil && !m.reachable() || m == nil && g.scoped() {
 			g.mu.Unlock()
 			continue
 		}
 		known := r != nil && r.seq > 0
 		if !known {
 			out, _ := g.accept(k.d, time.Now(), false)
-			known = out == applied
+			if known = out == applied; known {
+				g.recs[id].outdated = k.d.cover != nil && !g.scoped()
+			}
 		}
 		if known && m == nil {
 			m = &member{addr: info.at(), assigned: true, since: time.Now(), path: path{mtu: k.MTU}}

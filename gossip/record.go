@@ -39,6 +39,7 @@ type delta struct {
 	state [32]byte
 	sig   []byte
 	key   crypto.PublicKey // that sig was found to be made with; not carried
+	cover []byte           // of a share, encoded; nil: the delta is of the whole record
 }
 
 // entry is a change as it is kept.
@@ -57,14 +58,13 @@ type record struct {
 	horizon uint64
 	entries map[string]*entry
 	tombs   int
-	// networks are those of live entries; nil: to be found out
-	networks map[string]bool
-	// state, sig and key are of the delta that led here.
+	// state, sig, key and cover are of the delta that led here.
 	state [32]byte
 	sig   []byte
 	key   crypto.PublicKey
+	cover []byte
 	// outdated: key is not the node's any more. Anything that it signs with
-	// another replaces this.
+	// another replaces this. So does any whole record replace a share, without a Scope.
 	outdated bool
 
 	rev     uint64    // of the first Snapshot that has this state
@@ -107,13 +107,12 @@ func (r *record) apply(d *delta, now time.Time, force bool) outcome {
 		return broken
 	}
 	r.take(d, now)
-	r.state, r.sig, r.key, r.outdated = d.state, d.sig, d.key, false
+	r.state, r.sig, r.key, r.cover, r.outdated = d.state, d.sig, d.key, d.cover, false
 	return applied
 }
 
 // take carries d out, unseen.
 func (r *record) take(d *delta, now time.Time) {
-	r.networks = nil
 	if d.full {
 		r.entries, r.tombs = make(map[string]*entry, len(d.changes)), 0
 		r.epoch, r.seq, r.horizon = d.epoch, 0, d.seq
@@ -229,7 +228,7 @@ func (r *record) since(epoch, seq uint64, full bool) *delta {
 	if r.seq == 0 || !full && !(r.epoch > epoch || r.epoch == epoch && r.seq > seq) {
 		return nil
 	}
-	d := &delta{node: r.node, epoch: r.epoch, prev: seq, seq: r.seq, left: r.left, state: r.state, sig: r.sig, key: r.key,
+	d := &delta{node: r.node, epoch: r.epoch, prev: seq, seq: r.seq, left: r.left, state: r.state, sig: r.sig, key: r.key, cover: r.cover,
 		full: full || epoch != r.epoch || seq < r.horizon || seq == 0}
 	if d.full {
 		d.prev = 0
@@ -280,13 +279,16 @@ func (r *record) unpark(now time.Time) (done []*delta) {
 func (r *record) write(want map[string]spec.Endpoint, left bool, now time.Time) *delta {
 	d := &delta{node: r.node, epoch: r.epoch, prev: r.seq, left: left}
 	seq := r.seq
-	for _, key := range slices.Sorted(maps.Keys(want)) {
-		ep := want[key]
+	changed := map[string]spec.Endpoint{}
+	for key, ep := range want {
 		ep.Node = r.node
 		if old := r.entries[key]; old == nil || old.gone || !old.ep.Equal(ep) {
-			seq++
-			d.changes = append(d.changes, newChange(seq, cloneEndpoint(ep), false))
+			changed[key] = ep
 		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(changed)) {
+		seq++
+		d.changes = append(d.changes, newChange(seq, cloneEndpoint(changed[key]), false))
 	}
 	var gone []string
 	for key, e := range r.entries {

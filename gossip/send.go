@@ -111,11 +111,11 @@ func (s *sends) wait(ctx context.Context) error {
 }
 
 // publish sends a delta of this node to the others: at once to each, or to a
-// part of many, those first that it concerns, and as a rumour. Under publishMu. With reliably set it
+// random part of many, and as a rumour. Under publishMu. With reliably set it
 // goes over TCP as well, and the result can be waited for.
 func (g *Gossip) publish(d *delta, reliably bool) *sends {
 	s := &sends{}
-	if g.ml.Load() == nil {
+	if g.ml.Load() == nil || d.sig == nil { // with a Scope, shareLoop sends
 		return s
 	}
 	m := message{header: g.header(msgDelta), deltas: []*delta{d}}
@@ -123,7 +123,6 @@ func (g *Gossip) publish(d *delta, reliably bool) *sends {
 	g.mu.Lock()
 	to := g.living()
 	if len(to) > g.tune.DirectPeers {
-		g.concernedFirst(to, networksOf(d))
 		to = to[:g.tune.DirectPeers]
 	}
 	g.mu.Unlock()

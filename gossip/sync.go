@@ -30,12 +30,22 @@ func (g *Gossip) receive(b []byte) {
 		return
 	}
 	// An answer goes only where the managers say that the asker is.
-	if d := g.dir.Load(); d == nil || d.ats[m.addr] != m.from {
+	d := g.dir.Load()
+	if d == nil || d.ats[m.addr] != m.from {
 		g.stats.unassigned.Add(1)
 		return
 	}
 	g.stats.received.Add(1)
+	if scoped := m.typ == msgShare || m.typ == msgStatus || m.typ == msgSilent; scoped != (d.scope != nil) {
+		return // one of the two nodes doesn't know yet that the cluster became large or small
+	}
 	switch m.typ {
+	case msgShare:
+		g.onShare(m)
+	case msgStatus:
+		g.onStatus(m)
+	case msgSilent:
+		g.onSilent(m)
 	case msgDelta:
 		g.onDelta(m)
 	case msgState, msgHave, msgDigest, msgDigestSum, msgDigestRep:
@@ -266,7 +276,7 @@ func (g *Gossip) digest() []digestItem {
 	items := make([]digestItem, 0, len(g.recs))
 	now := time.Now()
 	for id, r := range g.recs {
-		if r.seq == 0 || r.outdated {
+		if r.seq == 0 || r.outdated || r.cover != nil {
 			continue
 		}
 		if id != g.cfg.NodeID {
@@ -452,11 +462,14 @@ func (g *Gossip) syncLoop(ctx context.Context) {
 		age := time.Since(start)
 		g.mu.Lock()
 		alone := len(g.peers) == 0 && age > joinGrace
+		if g.scoped() {
+			alone = g.heardAll()
+		}
 		waited := age > g.tune.SyncWait && (g.syncing == 0 || age > syncMax)
 		if !g.synced && (alone || waited) {
 			g.synced = true
 			g.bump()
-			if waited {
+			if waited && !g.scoped() {
 				g.log.Warn("no peer responded; continuing alone", "peers", len(g.peers))
 			}
 		}
@@ -607,7 +620,7 @@ func (g *Gossip) serve(ctx context.Context, id uint64, to peerAddr, wants []want
 	var deltas []*delta
 	g.mu.Lock()
 	for _, w := range wants {
-		if r := g.recs[w.node]; r != nil && !g.hidden(w.node, r.epoch) {
+		if r := g.recs[w.node]; r != nil && r.cover == nil && !g.scoped() && !g.hidden(w.node, r.epoch) {
 			if d := r.since(w.epoch, w.seq, w.full); d != nil {
 				deltas = append(deltas, d)
 			}

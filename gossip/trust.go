@@ -22,6 +22,8 @@ import (
 type Directory struct {
 	// Nodes by ID.
 	Nodes map[string]NodeInfo
+	// Scope is set in a large cluster. Nodes needs only this node and its partners then.
+	Scope *Scope
 }
 
 // NodeInfo is one node of a Directory.
@@ -45,10 +47,11 @@ type directory struct {
 	nodes map[string]NodeInfo
 	ips   map[netip.Addr]bool
 	ats   map[netip.AddrPort]string
+	scope *Scope
 }
 
 func newDirectory(d Directory) *directory {
-	out := &directory{nodes: make(map[string]NodeInfo, len(d.Nodes)), ips: make(map[netip.Addr]bool, len(d.Nodes)), ats: make(map[netip.AddrPort]string, len(d.Nodes))}
+	out := &directory{scope: d.Scope, nodes: make(map[string]NodeInfo, len(d.Nodes)), ips: make(map[netip.Addr]bool, len(d.Nodes)), ats: make(map[netip.AddrPort]string, len(d.Nodes))}
 	for id, n := range d.Nodes {
 		out.nodes[id] = n
 		out.ips[n.Addr.Unmap()] = true
@@ -160,6 +163,9 @@ func (g *Gossip) text(purpose, node string) []byte {
 // sequence, content).
 func (g *Gossip) recordText(d *delta) []byte {
 	b := g.text("shoal gossip record", d.node)
+	if d.cover != nil {
+		b = appendBlob(g.text("shoal gossip share", d.node), d.cover)
+	}
 	b = binary.BigEndian.AppendUint64(b, d.epoch)
 	b = binary.BigEndian.AppendUint64(b, d.seq)
 	b = appendBool(b, d.left)
@@ -175,6 +181,9 @@ func (g *Gossip) signer() crypto.Signer { return *g.key.Load() }
 
 // signRecord signs a delta of this node. Under mu.
 func (g *Gossip) signRecord(d *delta) {
+	if g.scoped() {
+		return // each share is signed when it is sent
+	}
 	sig, err := sign(g.signer(), g.recordText(d))
 	if err != nil { // not of keys in memory
 		g.log.Error("can't sign this node's endpoints, so other nodes ignore them", "error", err)
@@ -233,15 +242,17 @@ func (g *Gossip) judge(d *delta) verdict {
 // all.
 func (g *Gossip) SetDirectory(in Directory) {
 	d := newDirectory(in)
-	old := g.dir.Swap(d)
 	var ask []peerAddr
-	g.wall.forget(d)
+	defer g.wall.forget(d)
 	g.mu.Lock()
+	old := g.dir.Swap(d)
 	for id, n := range d.nodes {
 		if id == g.cfg.NodeID {
 			continue
 		}
-		g.addPeer(n.at(), id)
+		if d.scope == nil {
+			g.addPeer(n.at(), id)
+		}
 		r := g.recs[id]
 		if r == nil || r.key == nil || r.outdated {
 			continue
@@ -251,7 +262,7 @@ func (g *Gossip) SetDirectory(in Directory) {
 			// anything that it signs with the new one. It is not dropped: the
 			// node has not spoken yet, and its tasks go on.
 			r.outdated = true
-			if m := g.members[id]; m != nil && m.reachable() {
+			if m := g.members[id]; m != nil && m.reachable() && d.scope == nil {
 				ask = append(ask, peerAddr{id, m.addr})
 			}
 		}
@@ -275,9 +286,11 @@ func (g *Gossip) SetDirectory(in Directory) {
 			p.due()
 		}
 	}
+	whole := g.setScope(d)
 	g.count()
 	g.bump()
 	g.mu.Unlock()
+	g.republish(whole)
 	poke(g.rejoin)
 	for _, p := range ask {
 		g.spawn(func(ctx context.Context) { g.exchange(ctx, p, false) })
@@ -314,6 +327,7 @@ func (g *Gossip) SetSigner(s crypto.Signer) error {
 		self.rev = g.bump()
 		d = self.since(0, 0, true)
 		g.signRecord(d)
+		g.shareChange(d)
 	}
 	g.mu.Unlock()
 	if d != nil {

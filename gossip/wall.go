@@ -238,7 +238,9 @@ func (w *wall) replayed(nonce [12]byte) bool {
 func (w *wall) packet(b []byte, from net.Addr) []byte {
 	ip := ipOf(from)
 	if !w.known(ip) {
-		w.refuse(refusedSource)
+		if !w.early(b) {
+			w.refuse(refusedSource)
+		}
 		return nil
 	}
 	var nonce [12]byte
@@ -314,6 +316,9 @@ func (w *wall) command(b []byte) bool {
 	case mlUser:
 		return true // receive checks it
 	case mlPing, mlIndirectPing, mlAck, mlNack, mlSuspect, mlAlive, mlDead:
+		if d := w.g.dir.Load(); d != nil && d.scope != nil && (typ != mlPing || !w.partnerPing(body)) {
+			return false // the sender is about to learn that the cluster is large
+		}
 	default:
 		w.refuse(refusedKind)
 		return false
@@ -343,6 +348,22 @@ func (w *wall) command(b []byte) bool {
 		return w.accused(m)
 	}
 	return true
+}
+
+// early reports whether a packet from an unknown address is probably from a new partner, which
+// heard of this node sooner than this node of it. The packet is dropped, but is no cause for alarm.
+func (w *wall) early(b []byte) bool {
+	if d := w.g.dir.Load(); d == nil || d.scope == nil {
+		return false
+	}
+	_, err := w.g.sealer.openFrame(b, w.g.sealer.packet)
+	return err == nil
+}
+
+// partnerPing reports whether a ping of memberlist's comes from a node of the directory.
+func (w *wall) partnerPing(body []byte) bool {
+	m, _, err := parseSwim(body)
+	return err == nil && w.replyTo(m.sourceAddr, m.sourcePort)
 }
 
 func toAddrPort(addr []byte, port uint16) (netip.AddrPort, bool) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -104,6 +105,12 @@ Their sockets would give a task control of the cluster or the node.`,
 				return usageError(cmd, err)
 			}
 			defer page.Close()
+			if s := os.Getenv("SHOAL_LARGE_ABOVE"); s != "" {
+				n, err := strconv.Atoi(strings.TrimSpace(s))
+				if cfg.LargeAbove = n; err != nil || n < 1 {
+					return usageError(cmd, fmt.Errorf("SHOAL_LARGE_ABOVE=%q: use a number of nodes, at least 1", s))
+				}
+			}
 			if err := cfg.Validate(); err != nil {
 				return usageError(cmd, err)
 			}

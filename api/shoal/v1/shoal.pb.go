@@ -7692,9 +7692,11 @@ func (x *TaskBlobsResponse) GetBlobs() []*Blob {
 }
 
 type AssignmentsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`      // ID
-	Deltas        bool                   `protobuf:"varint,2,opt,name=deltas,proto3" json:"deltas,omitempty"` // the caller can take answers that tell only what changed
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Node   string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`      // ID
+	Deltas bool                   `protobuf:"varint,2,opt,name=deltas,proto3" json:"deltas,omitempty"` // the caller can take answers that tell only what changed
+	// The caller has the list of nodes as of this index, from an earlier stream; 0: it has none.
+	NodesSince    uint64 `protobuf:"varint,3,opt,name=nodes_since,json=nodesSince,proto3" json:"nodes_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7743,6 +7745,13 @@ func (x *AssignmentsRequest) GetDeltas() bool {
 	return false
 }
 
+func (x *AssignmentsRequest) GetNodesSince() uint64 {
+	if x != nil {
+		return x.NodesSince
+	}
+	return 0
+}
+
 // AssignmentsResponse is the node's whole assignment, or what changed in it (since).
 // The stream sends a whole one at once and another after each change; also every two
 // seconds without a change, as the leader's sign of life. Of tasks, services and
@@ -7760,8 +7769,16 @@ type AssignmentsResponse struct {
 	Level     int32                  `protobuf:"varint,9,opt,name=level,proto3" json:"level,omitempty"` // feature level of the cluster: what its managers all understand
 	// The index of the answer before on this stream, of whose tasks, services and nodes
 	// those count on that are neither here nor gone; 0: this is whole.
-	Since         uint64   `protobuf:"varint,10,opt,name=since,proto3" json:"since,omitempty"`
-	Gone          []string `protobuf:"bytes,11,rep,name=gone,proto3" json:"gone,omitempty"` // IDs of tasks, services and nodes
+	Since uint64   `protobuf:"varint,10,opt,name=since,proto3" json:"since,omitempty"`
+	Gone  []string `protobuf:"bytes,11,rep,name=gone,proto3" json:"gone,omitempty"` // IDs of tasks, services and nodes
+	// The cluster is large: a node gossips only with the nodes that it shares a network with.
+	Large bool `protobuf:"varint,12,opt,name=large,proto3" json:"large,omitempty"`
+	// In a large cluster, which nodes have tasks on the networks. With since, a network is
+	// left out if its hosts are as before.
+	Hosts []*AssignmentsResponse_Hosts `protobuf:"bytes,13,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// If set, nodes has only those that changed after the request's nodes_since, and this is
+	// the checksum of all. If the caller's list has another sum, it asks without nodes_since.
+	NodesSum      *uint64 `protobuf:"varint,14,opt,name=nodes_sum,json=nodesSum,proto3,oneof" json:"nodes_sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7871,6 +7888,27 @@ func (x *AssignmentsResponse) GetGone() []string {
 		return x.Gone
 	}
 	return nil
+}
+
+func (x *AssignmentsResponse) GetLarge() bool {
+	if x != nil {
+		return x.Large
+	}
+	return false
+}
+
+func (x *AssignmentsResponse) GetHosts() []*AssignmentsResponse_Hosts {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *AssignmentsResponse) GetNodesSum() uint64 {
+	if x != nil && x.NodesSum != nil {
+		return *x.NodesSum
+	}
+	return 0
 }
 
 // Trust is what every node must know to tell its own from others.
@@ -13949,6 +13987,58 @@ func (x *ShowCAResponse_Root) GetEndMs() int64 {
 	return 0
 }
 
+type AssignmentsResponse_Hosts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID
+	Nodes         []string               `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`     // IDs, sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AssignmentsResponse_Hosts) Reset() {
+	*x = AssignmentsResponse_Hosts{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AssignmentsResponse_Hosts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AssignmentsResponse_Hosts) ProtoMessage() {}
+
+func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
+func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109, 0}
+}
+
+func (x *AssignmentsResponse_Hosts) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *AssignmentsResponse_Hosts) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
 type ReportRequest_Fault struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Object        string                 `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"` // ID of a service or a task
@@ -13959,7 +14049,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13971,7 +14061,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14017,7 +14107,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14029,7 +14119,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14109,7 +14199,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14121,7 +14211,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14198,7 +14288,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14210,7 +14300,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14280,7 +14370,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14292,7 +14382,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14441,7 +14531,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14453,7 +14543,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14508,7 +14598,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14520,7 +14610,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14570,7 +14660,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14582,7 +14672,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14655,7 +14745,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14667,7 +14757,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14791,7 +14881,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14803,7 +14893,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14847,7 +14937,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14859,7 +14949,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14927,7 +15017,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14939,7 +15029,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14981,7 +15071,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14993,7 +15083,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15052,7 +15142,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15064,7 +15154,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15820,10 +15910,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"9\n" +
 	"\x11TaskBlobsResponse\x12$\n" +
-	"\x05blobs\x18\x01 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\"@\n" +
+	"\x05blobs\x18\x01 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\"a\n" +
 	"\x12AssignmentsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
-	"\x06deltas\x18\x02 \x01(\bR\x06deltas\"\x8b\x03\n" +
+	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
+	"\vnodes_since\x18\x03 \x01(\x04R\n" +
+	"nodesSince\"\xc5\x04\n" +
 	"\x13AssignmentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12$\n" +
@@ -15836,7 +15928,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05level\x18\t \x01(\x05R\x05level\x12\x14\n" +
 	"\x05since\x18\n" +
 	" \x01(\x04R\x05since\x12\x12\n" +
-	"\x04gone\x18\v \x03(\tR\x04gone\"\x9f\x01\n" +
+	"\x04gone\x18\v \x03(\tR\x04gone\x12\x14\n" +
+	"\x05large\x18\f \x01(\bR\x05large\x129\n" +
+	"\x05hosts\x18\r \x03(\v2#.shoal.v1.AssignmentsResponse.HostsR\x05hosts\x12 \n" +
+	"\tnodes_sum\x18\x0e \x01(\x04H\x00R\bnodesSum\x88\x01\x01\x1a7\n" +
+	"\x05Hosts\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodesB\f\n" +
+	"\n" +
+	"_nodes_sum\"\x9f\x01\n" +
 	"\x05Trust\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x14\n" +
 	"\x05signs\x18\x02 \x01(\tR\x05signs\x124\n" +
@@ -16505,7 +16605,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 245)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 246)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -16733,26 +16833,27 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	nil,                                 // 223: shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	(*ShowCAResponse_Root)(nil),         // 224: shoal.v1.ShowCAResponse.Root
 	nil,                                 // 225: shoal.v1.UpdateBlobRequest.LabelsEntry
-	nil,                                 // 226: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 227: shoal.v1.ReportRequest.EngineLabelsEntry
-	(*ReportRequest_Fault)(nil),         // 228: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 229: shoal.v1.CheckEndpointsRequest.Claim
-	(*RequestsResponse_Minute)(nil),     // 230: shoal.v1.RequestsResponse.Minute
-	(*TraceResponse_Step)(nil),          // 231: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 232: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 233: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 234: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 235: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 236: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 237: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 238: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 239: shoal.v1.ChangesResponse.Change
-	nil,                                 // 240: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 241: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 242: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 243: shoal.v1.VolumeCreateRequest.OptionsEntry
-	(*DoctorResponse_Check)(nil),        // 244: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 245: shoal.v1.DoctorResponse.Object
+	(*AssignmentsResponse_Hosts)(nil),   // 226: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 227: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 228: shoal.v1.ReportRequest.EngineLabelsEntry
+	(*ReportRequest_Fault)(nil),         // 229: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 230: shoal.v1.CheckEndpointsRequest.Claim
+	(*RequestsResponse_Minute)(nil),     // 231: shoal.v1.RequestsResponse.Minute
+	(*TraceResponse_Step)(nil),          // 232: shoal.v1.TraceResponse.Step
+	(*StatsResponse_Task)(nil),          // 233: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 234: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 235: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 236: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 237: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 238: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 239: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 240: shoal.v1.ChangesResponse.Change
+	nil,                                 // 241: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 242: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 243: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 244: shoal.v1.VolumeCreateRequest.OptionsEntry
+	(*DoctorResponse_Check)(nil),        // 245: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 246: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	209, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
@@ -16859,229 +16960,230 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	28,  // 101: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
 	29,  // 102: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	111, // 103: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	112, // 104: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 105: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	226, // 106: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	228, // 107: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	227, // 108: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 109: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	114, // 110: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	229, // 111: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	230, // 112: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	124, // 113: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	126, // 114: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	231, // 115: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	126, // 116: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	27,  // 117: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	232, // 118: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	233, // 119: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	235, // 120: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	236, // 121: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	237, // 122: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	238, // 123: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	140, // 124: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 125: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	239, // 126: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	25,  // 127: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	161, // 128: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	166, // 129: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	166, // 130: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	161, // 131: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	240, // 132: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	241, // 133: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	185, // 134: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	242, // 135: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	243, // 136: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	185, // 137: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	28,  // 138: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 139: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 140: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	28,  // 141: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	244, // 142: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	245, // 143: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	25,  // 144: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	234, // 145: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	140, // 146: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 147: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	30,  // 148: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	32,  // 149: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	34,  // 150: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	36,  // 151: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	38,  // 152: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	44,  // 153: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	46,  // 154: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	48,  // 155: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	50,  // 156: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	52,  // 157: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	54,  // 158: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	56,  // 159: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	58,  // 160: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	60,  // 161: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	62,  // 162: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	99,  // 163: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	101, // 164: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	103, // 165: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	105, // 166: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	107, // 167: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	73,  // 168: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	75,  // 169: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	77,  // 170: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	42,  // 171: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	40,  // 172: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	87,  // 173: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	89,  // 174: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	91,  // 175: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	95,  // 176: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 177: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	93,  // 178: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	159, // 179: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	82,  // 180: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	85,  // 181: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	79,  // 182: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	97,  // 183: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	109, // 184: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	113, // 185: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	116, // 186: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	118, // 187: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	63,  // 188: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	65,  // 189: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	67,  // 190: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	69,  // 191: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	162, // 192: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	164, // 193: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	167, // 194: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	169, // 195: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	171, // 196: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	172, // 197: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	174, // 198: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	176, // 199: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	178, // 200: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	180, // 201: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	182, // 202: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	183, // 203: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	186, // 204: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	188, // 205: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	190, // 206: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	192, // 207: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	194, // 208: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	134, // 209: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	135, // 210: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	141, // 211: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	138, // 212: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	157, // 213: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	143, // 214: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	145, // 215: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	147, // 216: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	149, // 217: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	151, // 218: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	153, // 219: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	155, // 220: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	128, // 221: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	130, // 222: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	132, // 223: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	125, // 224: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	122, // 225: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	120, // 226: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	207, // 227: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	199, // 228: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	201, // 229: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	203, // 230: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	205, // 231: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	207, // 232: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	197, // 233: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	196, // 234: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	31,  // 235: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	33,  // 236: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	35,  // 237: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	37,  // 238: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	39,  // 239: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	45,  // 240: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	47,  // 241: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	49,  // 242: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	51,  // 243: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	53,  // 244: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	55,  // 245: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	57,  // 246: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	59,  // 247: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	61,  // 248: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	72,  // 249: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	100, // 250: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	102, // 251: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	104, // 252: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	106, // 253: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	108, // 254: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	74,  // 255: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	76,  // 256: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	78,  // 257: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	43,  // 258: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	41,  // 259: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	88,  // 260: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	90,  // 261: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	92,  // 262: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	96,  // 263: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 264: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	94,  // 265: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	160, // 266: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	83,  // 267: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	86,  // 268: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	80,  // 269: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	98,  // 270: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	110, // 271: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	115, // 272: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	117, // 273: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	119, // 274: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	64,  // 275: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	66,  // 276: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	68,  // 277: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	70,  // 278: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	163, // 279: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	165, // 280: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	168, // 281: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	170, // 282: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	173, // 283: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	173, // 284: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	175, // 285: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	177, // 286: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	179, // 287: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	181, // 288: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	165, // 289: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	184, // 290: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	187, // 291: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	189, // 292: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	191, // 293: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	193, // 294: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	195, // 295: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	137, // 296: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	136, // 297: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	142, // 298: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	139, // 299: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	158, // 300: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	144, // 301: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	146, // 302: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	148, // 303: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	150, // 304: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	152, // 305: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	154, // 306: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	156, // 307: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	129, // 308: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	131, // 309: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	133, // 310: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	127, // 311: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	123, // 312: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	121, // 313: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	208, // 314: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	200, // 315: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	202, // 316: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	204, // 317: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	206, // 318: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	208, // 319: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	198, // 320: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	202, // 321: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	235, // [235:322] is the sub-list for method output_type
-	148, // [148:235] is the sub-list for method input_type
-	148, // [148:148] is the sub-list for extension type_name
-	148, // [148:148] is the sub-list for extension extendee
-	0,   // [0:148] is the sub-list for field type_name
+	226, // 104: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	112, // 105: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 106: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	227, // 107: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	229, // 108: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	228, // 109: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 110: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	114, // 111: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	230, // 112: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	231, // 113: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	124, // 114: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	126, // 115: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	232, // 116: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	126, // 117: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	27,  // 118: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	233, // 119: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	234, // 120: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	236, // 121: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	237, // 122: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	238, // 123: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	239, // 124: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	140, // 125: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 126: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	240, // 127: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	25,  // 128: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	161, // 129: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	166, // 130: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	166, // 131: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	161, // 132: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	241, // 133: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	242, // 134: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	185, // 135: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	243, // 136: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	244, // 137: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	185, // 138: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	28,  // 139: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 140: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 141: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	28,  // 142: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	245, // 143: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	246, // 144: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	25,  // 145: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	235, // 146: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	140, // 147: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 148: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	30,  // 149: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	32,  // 150: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	34,  // 151: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	36,  // 152: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	38,  // 153: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	44,  // 154: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	46,  // 155: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	48,  // 156: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	50,  // 157: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	52,  // 158: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	54,  // 159: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	56,  // 160: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	58,  // 161: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	60,  // 162: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	62,  // 163: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	99,  // 164: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	101, // 165: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	103, // 166: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	105, // 167: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	107, // 168: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	73,  // 169: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	75,  // 170: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	77,  // 171: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	42,  // 172: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	40,  // 173: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	87,  // 174: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	89,  // 175: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	91,  // 176: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	95,  // 177: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 178: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	93,  // 179: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	159, // 180: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 181: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	85,  // 182: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	79,  // 183: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	97,  // 184: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	109, // 185: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	113, // 186: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	116, // 187: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	118, // 188: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	63,  // 189: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	65,  // 190: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	67,  // 191: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	69,  // 192: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	162, // 193: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	164, // 194: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	167, // 195: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	169, // 196: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	171, // 197: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	172, // 198: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	174, // 199: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	176, // 200: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	178, // 201: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	180, // 202: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	182, // 203: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	183, // 204: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	186, // 205: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	188, // 206: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	190, // 207: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	192, // 208: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	194, // 209: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	134, // 210: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	135, // 211: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	141, // 212: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	138, // 213: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	157, // 214: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	143, // 215: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	145, // 216: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	147, // 217: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	149, // 218: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	151, // 219: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	153, // 220: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	155, // 221: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	128, // 222: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	130, // 223: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	132, // 224: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	125, // 225: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	122, // 226: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	120, // 227: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	207, // 228: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	199, // 229: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	201, // 230: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	203, // 231: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	205, // 232: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	207, // 233: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	197, // 234: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	196, // 235: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	31,  // 236: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	33,  // 237: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	35,  // 238: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	37,  // 239: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	39,  // 240: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	45,  // 241: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	47,  // 242: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	49,  // 243: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	51,  // 244: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	53,  // 245: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	55,  // 246: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	57,  // 247: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	59,  // 248: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	61,  // 249: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	72,  // 250: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	100, // 251: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	102, // 252: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	104, // 253: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	106, // 254: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	108, // 255: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	74,  // 256: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	76,  // 257: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	78,  // 258: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	43,  // 259: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	41,  // 260: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	88,  // 261: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	90,  // 262: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	92,  // 263: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	96,  // 264: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 265: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	94,  // 266: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	160, // 267: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 268: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	86,  // 269: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	80,  // 270: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	98,  // 271: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	110, // 272: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	115, // 273: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	117, // 274: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	119, // 275: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	64,  // 276: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	66,  // 277: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	68,  // 278: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	70,  // 279: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	163, // 280: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	165, // 281: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	168, // 282: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	170, // 283: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	173, // 284: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	173, // 285: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	175, // 286: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	177, // 287: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	179, // 288: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	181, // 289: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	165, // 290: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	184, // 291: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	187, // 292: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	189, // 293: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	191, // 294: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	193, // 295: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	195, // 296: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	137, // 297: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	136, // 298: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	142, // 299: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	139, // 300: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	158, // 301: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	144, // 302: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	146, // 303: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	148, // 304: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	150, // 305: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	152, // 306: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	154, // 307: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	156, // 308: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	129, // 309: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	131, // 310: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	133, // 311: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	127, // 312: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	123, // 313: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	121, // 314: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	208, // 315: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	200, // 316: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	202, // 317: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	204, // 318: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	206, // 319: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	208, // 320: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	198, // 321: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	202, // 322: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	236, // [236:323] is the sub-list for method output_type
+	149, // [149:236] is the sub-list for method input_type
+	149, // [149:149] is the sub-list for extension type_name
+	149, // [149:149] is the sub-list for extension extendee
+	0,   // [0:149] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -17101,6 +17203,7 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
 	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[109].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[133].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
@@ -17124,14 +17227,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[231].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[232].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   245,
+			NumMessages:   246,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1,0 +1,53 @@
+package control
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/peer"
+)
+
+// Shortcut returns a client for the agent's own calls. On a worker that knows the leader, it sends
+// calls that may be repeated straight there, which halves their cost. Other calls, and those that
+// fail, use via, which must lead to the Forwarder.
+func (f *Forwarder) Shortcut(via connect.HTTPClient) connect.HTTPClient { return shortcut{f, via} }
+
+type shortcut struct {
+	f   *Forwarder
+	via connect.HTTPClient
+}
+
+// Do implements connect.HTTPClient.
+func (s shortcut) Do(r *http.Request) (*http.Response, error) {
+	s.f.mu.Lock()
+	leader, worker := s.f.leader, s.f.manager == nil
+	s.f.mu.Unlock()
+	if !worker || leader == "" || r.GetBody == nil || !repeatable(r.URL.Path) || !peer.Allowed(r.URL.Path, peer.Worker) {
+		return s.via.Do(r)
+	}
+	// connect's GetBody rewinds the one body, which the first try may still be reading.
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	to := func(host string) *http.Request {
+		c := r.Clone(r.Context())
+		c.URL.Host, c.Host, c.Body, c.GetBody = host, host, io.NopCloser(bytes.NewReader(body)), nil
+		return c
+	}
+	resp, err := s.f.client.Do(to(leader))
+	switch {
+	case r.Context().Err() != nil && err != nil && peer.Verb(r.URL.Path) != "Report":
+		return nil, err // the reports find out whether the leader is gone, or only slow
+	case err != nil:
+		s.f.forget(leader)
+	case resp.StatusCode == http.StatusOK && resp.Header.Get(notLeaderHeader) == "":
+		return resp, nil
+	default:
+		resp.Body.Close()
+	}
+	return s.via.Do(to(r.URL.Host))
+}

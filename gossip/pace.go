@@ -1,0 +1,29 @@
+package gossip
+
+import (
+	"slices"
+	"time"
+)
+
+// paceMost bounds how many times longer than Tuning.PingInterval a round may take.
+const paceMost = 16
+
+// pace slows a node's pings and retries down while most answers come late. Otherwise an overloaded
+// node, or network, would suspect everybody, and the pings that follow would keep it overloaded.
+// Nodes that never answer don't slow it down.
+type pace struct {
+	delays [7]time.Duration // of the last answers
+	next   int
+}
+
+func (p *pace) note(delay time.Duration) {
+	p.delays[p.next] = delay
+	p.next = (p.next + 1) % len(p.delays)
+}
+
+// round returns how long to wait for answers.
+func (p *pace) round(usual time.Duration) time.Duration {
+	sorted := p.delays
+	slices.Sort(sorted[:])
+	return min(max(usual, 4*sorted[len(sorted)/2]), paceMost*usual)
+}

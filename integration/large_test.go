@@ -1,0 +1,70 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/shoalnet/shoal/lab"
+)
+
+// TestLargeCluster runs four nodes as a large cluster, and then three as a small one.
+func TestLargeCluster(t *testing.T) {
+	onlyNative(t)
+	t.Parallel()
+	s := own(t, "lg", lab.Options{Nodes: 4, Managers: 1, AgentEnv: []string{"SHOAL_LARGE_ABOVE=3"}})
+	gossips := func(node, want string) {
+		t.Helper()
+		s.eventually(slow(20*time.Second), func() error {
+			if r := s.on(node, "shoal", "doctor"); !strings.Contains(r.out, want) {
+				return fmt.Errorf("doctor on %s doesn't say %q:\n%s", node, want, r.out)
+			}
+			return nil
+		})
+	}
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 2, "--network app --constraint node.name!=node1 --constraint node.name!=node2")
+	gossips("node3", "1 partners, 2 endpoints")
+	gossips("node1", "0 partners, 0 endpoints")
+
+	// The first request of a node's first task finds all replicas.
+	s.fair("at once", s.parseLoad(s.ok("node1", "shoal run --rm --node node1 --network app -- %s/load -n 20 http://web/", bin)), 2)
+	s.ok("node1", "shoal run -d --name c1 --node node2 --network app -- sleep 1d")
+	s.ok("node1", "shoal svc update --publish-add 8080:80 web")
+	s.fair("by a node without a task", s.outsideLoad("-n", "20", "http://"+s.addrOf("node1")+":8080/"), 2)
+
+	// Without the manager, partners still follow a crash and a dead node.
+	serving := func(servers int) {
+		t.Helper()
+		s.eventually(slow(30*time.Second), func() error {
+			r := s.on("node2", "shoal", "exec", "c1", bin+"/load", "-n", "20", "-timeout", "300ms", "http://web/")
+			if l := s.parseLoad(r.out); l.Failed > 0 || len(l.Hosts) != servers {
+				return fmt.Errorf("want %d servers: %s", servers, r.out)
+			}
+			return nil
+		})
+	}
+	replica := s.running("web")[0]
+	if err := s.KillAgent("node1"); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Kill(replica.Status.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	serving(1)
+	serving(2) // its node has started it again
+	if err := s.Kill(t.Context(), "node4"); err != nil {
+		t.Fatal(err)
+	}
+	serving(1)
+	if err := s.Start(t.Context(), "node1"); err != nil {
+		t.Fatal(err)
+	}
+	serving(2)
+
+	s.ok("node1", "shoal node rm node4")
+	s.fair("while the cluster becomes small", s.inTask("c1", "-n 200 http://web/"), 2)
+	gossips("node1", "3 nodes, 3 endpoints")
+}
