@@ -8,7 +8,7 @@ COUNTS := bin/test-counts
 UNIT := $(shell go list ./... 2>/dev/null | grep -v -e /integration$$)
 VM_TESTS := vip/ipvs integration
 
-.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench demo lab generate fmt clean setup
+.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -87,6 +87,10 @@ chaos: build ## random commands and faults on five nodes (SEED=7 MINUTES=15)
 bench: build ## measure, and write docs/PERFORMANCE.md (RUNS=scale,names: only these)
 	@scripts/setup bench vm
 	@scripts/bench $(RUNS)
+
+scale: ## 1,000 agents with 10,000 services on this machine; writes their part of docs/PERFORMANCE.md
+	@scripts/setup demo
+	@scripts/bench fleet
 
 generate: ## code from the .proto files
 	go run ./internal/tools/genproto api shoal/v1/shoal.proto

@@ -18,10 +18,9 @@ import (
 	"github.com/shoalnet/shoal/agent"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/sleep"
-	"github.com/shoalnet/shoal/overlay/overlaytest"
 	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/vip/viptest"
 )
 
 // Node is one agent.
@@ -30,27 +29,42 @@ type Node struct {
 	Addr   netip.Addr
 	Socket string
 	Local  shoalv1connect.LocalClient
-	Ctl    shoalv1connect.ControlClient
 
-	agent *agent.Agent
+	agent     *agent.Agent
+	balancers *balancers
+}
+
+// Config is what the agents of a fleet have in common.
+type Config struct {
+	Dir        string // for their files and sockets
+	LargeAbove int    // see agent.Config
+	CPUs       int    // that each machine says it has
+	// Calm agents ping once a second instead of four times, and look at their kernels, which never
+	// change by themselves, twice a minute instead of every second. Two cores have no time for more.
+	Calm bool
+	Log  *slog.Logger
 }
 
 // New prepares an agent with an address of this machine.
-func New(name string, addr netip.Addr, dir string, log *slog.Logger) (*Node, error) {
-	kernel := overlaytest.NewFake(addr, 1500)
-	n := &Node{Name: name, Addr: addr, Socket: filepath.Join(dir, name+".sock")}
+func New(name string, addr netip.Addr, cfg Config) (*Node, error) {
+	kernel := &wires{balancers: &balancers{}}
+	n := &Node{Name: name, Addr: addr, Socket: filepath.Join(cfg.Dir, name+".sock"), balancers: kernel.balancers}
+	var poll, ping time.Duration
+	if cfg.Calm {
+		poll, ping = 30*time.Second, time.Second
+	}
 	a, err := agent.New(agent.Config{
-		NodeName: name, DataDir: filepath.Join(dir, name), Socket: n.Socket, Instance: "shoal", ControlPort: agent.DefaultControlPort, GossipPort: agent.DefaultGossipPort,
-		AdvertiseAddr: addr.String(), Version: "fleet", Runtime: newMachine(addr, kernel), Overlay: kernel, VIP: &viptest.Fake{},
+		NodeName: name, DataDir: filepath.Join(cfg.Dir, name), Socket: n.Socket, Instance: "shoal", ControlPort: agent.DefaultControlPort, GossipPort: agent.DefaultGossipPort,
+		AdvertiseAddr: addr.String(), Version: "fleet", Runtime: newMachine(addr, kernel), Overlay: kernel, VIP: n.balancers,
 		Cleanup:    func() error { return nil },
 		HostRoutes: func() []netip.Prefix { return nil }, Upstreams: func() []netip.AddrPort { return nil }, SearchDomains: func() []string { return nil },
-		Log: log,
+		Log: cfg.Log.With("on", name), LargeAbove: cfg.LargeAbove, CPUs: cfg.CPUs, Poll: poll, Gossip: gossip.Tuning{PingInterval: ping},
 	})
 	if err != nil {
 		return nil, err
 	}
 	client := peer.UnixClient(n.Socket)
-	n.agent, n.Local, n.Ctl = a, shoalv1connect.NewLocalClient(client, "http://shoal"), shoalv1connect.NewControlClient(client, "http://shoal")
+	n.agent, n.Local = a, shoalv1connect.NewLocalClient(client, "http://shoal")
 	return n, nil
 }
 
@@ -67,16 +81,16 @@ func (n *Node) answers(ctx context.Context) error {
 	}
 }
 
-// Init makes a cluster of the node, and returns the token for workers.
-func (n *Node) Init(ctx context.Context) (token string, err error) {
+// Heard returns how much the node has heard of the cluster.
+func (n *Node) Heard() agent.Heard { return n.agent.Heard() }
+
+// Init makes a cluster of the node.
+func (n *Node) Init(ctx context.Context) error {
 	if err := n.answers(ctx); err != nil {
-		return "", err
+		return err
 	}
-	r, err := n.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{}))
-	if err != nil {
-		return "", err
-	}
-	return r.Msg.WorkerToken, nil
+	_, err := n.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{}))
+	return err
 }
 
 // Join has the node join the cluster of a manager.
@@ -98,11 +112,11 @@ type Fleet struct {
 }
 
 // Start starts count agents, numbered from first, with the addresses of base from there on.
-func Start(ctx context.Context, base netip.Addr, first, count int, dir string, log *slog.Logger) (*Fleet, error) {
+func Start(ctx context.Context, base netip.Addr, first, count int, cfg Config) (*Fleet, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	f := &Fleet{cancel: cancel}
 	for i := first; i < first+count; i++ {
-		n, err := New(fmt.Sprintf("n%d", i), At(base, i), dir, log)
+		n, err := New(fmt.Sprintf("n%d", i), At(base, i), cfg)
 		if err != nil {
 			return nil, errors.Join(err, f.Stop())
 		}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/overlay/overlaytest"
+	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -18,7 +18,7 @@ import (
 // listens at once.
 type machine struct {
 	addr   netip.Addr
-	kernel *overlaytest.Fake
+	kernel *wires
 	events chan runtime.Event
 
 	mu    sync.Mutex
@@ -32,7 +32,7 @@ type program struct {
 	tcp      *mute
 }
 
-func newMachine(addr netip.Addr, k *overlaytest.Fake) *machine {
+func newMachine(addr netip.Addr, k *wires) *machine {
 	return &machine{addr: addr, kernel: k, events: make(chan runtime.Event, 1024), tasks: map[string]*program{}}
 }
 
@@ -47,7 +47,7 @@ func (m *machine) Prepare(_ context.Context, t runtime.Task, _ func(string)) (sp
 func (m *machine) Create(_ context.Context, t runtime.Task) (runtime.Sandbox, error) {
 	box := runtime.Sandbox{Netns: t.Netns, DNSPort: 53}
 	if t.Netns != "" {
-		m.kernel.AddSandbox(t.Netns)
+		m.kernel.sandbox(overlay.Sandbox{Netns: t.Netns, Task: t.ID}, true)
 	}
 	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: m.addr.AsSlice()})
 	if err != nil {
@@ -55,7 +55,7 @@ func (m *machine) Create(_ context.Context, t runtime.Task) (runtime.Sandbox, er
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.tasks[t.ID] = &program{Status: runtime.Status{ID: t.ID, Name: t.Name, State: runtime.Created, Sandbox: box, Data: t.Data}, udp: udp, tcp: newMute()}
+	m.tasks[t.ID] = &program{Status: runtime.Status{ID: t.ID, Name: t.Name, State: runtime.Created, Sandbox: box}, udp: udp, tcp: newMute()}
 	return box, nil
 }
 
@@ -125,7 +125,7 @@ func (m *machine) Release(_ context.Context, id string) error {
 		}
 	})
 	if netns != "" {
-		m.kernel.DelSandbox(netns)
+		m.kernel.sandbox(overlay.Sandbox{Netns: netns, Task: id}, false)
 	}
 	if errors.Is(err, runtime.ErrNotFound) {
 		return nil

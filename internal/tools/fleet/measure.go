@@ -1,278 +1,265 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
-	"sync"
-	"syscall"
 	"time"
 
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/internal/fleet"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/spec"
 )
 
-func say(format string, args ...any) {
-	fmt.Fprintf(os.Stderr, time.Now().Format("15:04:05 ")+format+"\n", args...)
+// deploying bounds how many networks get their services at the same time.
+const deploying = 24
+
+func row(what, format string, args ...any) {
+	fmt.Printf("| %s | %s |\n", what, fmt.Sprintf(format, args...))
 }
 
-// addresses gives the namespace's loopback device one for each agent.
-func addresses(n int) error {
-	var in bytes.Buffer
-	fmt.Fprintln(&in, "link set lo up")
-	for i := 1; i <= n; i++ {
-		fmt.Fprintf(&in, "address add %s/32 dev lo\n", fleet.At(base, i))
+func measure(ctx context.Context, o options) (err error) {
+	if o.dir == "" {
+		if o.dir, err = os.MkdirTemp("/dev/shm", "fleet-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(o.dir)
 	}
-	cmd := exec.Command("ip", "-batch", "-")
-	cmd.Stdin = &in
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("addresses of the agents: %w: %s", err, out)
+	c := &cluster{options: o}
+	defer func() {
+		// Ends the profile of a step that failed, unless the agents are too busy to answer.
+		done := make(chan error, 1)
+		go func() { done <- c.profile("exit") }()
+		select {
+		case <-done:
+		case <-time.After(5 * time.Second):
+		}
+		for _, p := range c.procs {
+			p.kill()
+		}
+	}()
+	fmt.Printf("| %d nodes, %d services, %d tasks, %d networks | |\n|---|---|\n", o.nodes, o.services, o.services*o.replicas, c.networks())
+	began := time.Now()
+	if err := c.form(ctx); err != nil {
+		return err
+	}
+	row("all agents have started and joined", "%.0f s", time.Since(began).Seconds())
+	for _, step := range []struct {
+		name string
+		run  func(context.Context) error
+	}{
+		{"empty", func(ctx context.Context) error { return c.oneMore(ctx, "first", 0) }},
+		{"fill", c.fill},
+		{"idle", c.rest},
+		{"full", func(ctx context.Context) error { return c.oneMore(ctx, "last", o.services) }},
+		{"change", c.changes},
+		{"rack", c.loseRack},
+		{"leader", c.loseLeader},
+		{"end", c.wait},
+	} {
+		if _, err := c.listNodes(ctx); err != nil {
+			return err
+		}
+		if err := c.profile(step.name); err != nil {
+			return err
+		}
+		if err := step.run(ctx); err != nil {
+			return fmt.Errorf("step %s: %w", step.name, err)
+		}
 	}
 	return nil
 }
 
-func (r *run) measure(ctx context.Context, hold time.Duration) (err error) {
-	if err := addresses(r.nodes); err != nil {
-		return err
+func (c *cluster) networks() int { return (c.services + c.perNetwork - 1) / c.perNetwork }
+
+// servicesOn returns the names of a network's services.
+func (c *cluster) servicesOn(network int) (names []string) {
+	for i := network * c.perNetwork; i < min(c.services, (network+1)*c.perNetwork); i++ {
+		names = append(names, fmt.Sprintf("s%d", i))
 	}
-	if r.dir == "" {
-		if r.dir, err = os.MkdirTemp("/dev/shm", "fleet-"); err != nil {
+	return names
+}
+
+// meter measures what processes use from now on.
+func meter(ps ...*process) func() (cpuSeconds, cores float64, mb int) {
+	began := time.Now()
+	before, _ := usage(ps...)
+	return func() (float64, float64, int) {
+		after, mb := usage(ps...)
+		return after - before, (after - before) / time.Since(began).Seconds(), mb
+	}
+}
+
+// fill deploys the networks with their services.
+func (c *cluster) fill(ctx context.Context) error {
+	began, leader, all := time.Now(), meter(c.leader), meter(c.procs...)
+	err := each(c.networks(), min(deploying, 1+c.nodes/10), func(i int) error {
+		if i%100 == 0 {
+			say("%d services", i*c.perNetwork)
+		}
+		network, names := fmt.Sprintf("net%d", i), c.servicesOn(i)
+		if err := c.createNetwork(ctx, network, len(names)*(c.replicas+1), i); err != nil {
 			return err
 		}
-		defer os.RemoveAll(r.dir)
-	}
-	var all []*process
-	defer func() {
-		for _, p := range all {
-			_ = p.cmd.Process.Kill()
-			_ = p.cmd.Wait()
-		}
-	}()
-	begin := time.Now()
-	add := func(first, count int) (*process, error) {
-		p, err := r.start(first, count)
-		if err == nil {
-			all = append(all, p)
-		}
-		return p, err
-	}
-	leader, err := add(1, 1)
-	if err != nil {
-		return err
-	}
-	token, err := leader.order("init")
-	if err != nil {
-		return fmt.Errorf("init: %w", err)
-	}
-	var crews []*process
-	worker, err := add(2, 1)
-	if err != nil {
-		return err
-	}
-	crews = append(crews, worker)
-	for i := 3; i <= r.nodes; i += r.crew {
-		p, err := add(i, min(r.crew, r.nodes+1-i))
+		err := each(len(names), len(names), func(k int) error {
+			if k == 0 && i >= c.networks()-c.published {
+				return c.createService(ctx, names[k], network, c.replicas, &shoalv1.Port{Target: 80, Protocol: spec.TCP, Mode: spec.PortIngress})
+			}
+			return c.createService(ctx, names[k], network, c.replicas)
+		})
 		if err != nil {
 			return err
 		}
-		crews = append(crews, p)
-	}
-	for i, p := range crews {
-		if _, err := p.order("join " + token); err != nil {
-			return fmt.Errorf("join: %w", err)
-		}
-		say("joined: process %d of %d", i+1, len(crews))
-	}
-	started := time.Since(begin)
-	client := peer.UnixClient(filepath.Join(r.dir, "n1.sock"))
-	ctl := shoalv1connect.NewControlClient(client, "http://shoal")
-	r.idle("before the first service")
-	begin = time.Now()
-	if err := r.fill(ctx, ctl); err != nil {
-		return err
-	}
-	filled := time.Since(begin)
-	if err := r.settle(ctx, ctl, r.services*r.replicas, 10*time.Minute); err != nil {
-		return err
-	}
-	ran := time.Since(begin)
-	fmt.Printf("%d agents joined in %.0f s; %d services with %d tasks were created in %.0f s, all ran after %.0f s.\n", r.nodes, started.Seconds(), r.services, r.services*r.replicas, filled.Seconds(), ran.Seconds())
-	time.Sleep(5 * time.Second)
-	r.idle("with all services")
-	if err := r.oneMore(ctx, ctl); err != nil {
-		return err
-	}
-	if hold > 0 {
-		say("holding; sockets are in %s", r.dir)
-		select {
-		case <-ctx.Done():
-		case <-time.After(hold):
-		}
-	}
-	return nil
-}
-
-// each calls fn for 0 to n-1, some at a time.
-func each(n, at int, fn func(i int) error) error {
-	work := make(chan int)
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var errs []error
-	for range at {
-		wg.Go(func() {
-			for i := range work {
-				if err := fn(i); err != nil {
-					mu.Lock()
-					errs = append(errs, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	for i := range n {
-		work <- i
-	}
-	close(work)
-	wg.Wait()
-	return errors.Join(errs...)
-}
-
-func (r *run) fill(ctx context.Context, ctl shoalv1connect.ControlClient) error {
-	if err := each(r.networks, 8, func(i int) error {
-		_, err := ctl.CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: fmt.Sprintf("net%d", i)}))
-		return err
-	}); err != nil {
-		return err
-	}
-	say("%d networks", r.networks)
-	return each(r.services, 8, func(i int) error {
-		if i%1000 == 999 {
-			say("%d services", i+1)
-		}
-		return create(ctx, ctl, fmt.Sprintf("s%d", i), fmt.Sprintf("net%d", i%max(1, r.networks)), r.replicas)
+		return until(ctx, time.Second, func() (string, error) { return c.missing(ctx, names...) })
 	})
-}
-
-func create(ctx context.Context, ctl shoalv1connect.ControlClient, name, network string, replicas int) error {
-	_, err := ctl.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{
-		Name: name, Replicas: int32(replicas), Task: &shoalv1.TaskSpec{Command: []string{"/bin/true"}}, Networks: []*shoalv1.NetworkAttachment{{Network: network}}}}))
+	if err == nil {
+		err = until(ctx, time.Second, func() (string, error) { return c.missing(ctx) })
+	}
+	if err != nil {
+		return err
+	}
+	took := time.Since(began)
+	_, cores, mb := leader()
+	cpu, _, _ := all()
+	_, lost, err := c.verify(ctx)
+	row("then all services are created and run", "%.0f s, %.0f s of CPU in all; %d tasks were started again", took.Seconds(), cpu, lost)
+	row("the leader meanwhile", "%.2f cores, %d MB", cores, mb)
 	return err
 }
 
-// settle waits until so many tasks run.
-func (r *run) settle(ctx context.Context, ctl shoalv1connect.ControlClient, want int, limit time.Duration) error {
-	for end := time.Now().Add(limit); ; {
-		resp, err := ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{}))
-		if err != nil {
-			return err
-		}
-		states := map[string]int{}
-		for _, t := range resp.Msg.Tasks {
-			states[t.Status.State]++
-		}
-		n := 0
-		for s, c := range states {
-			if s == "running" {
-				n = c
-			}
-		}
-		if n >= want {
-			return nil
-		}
-		say("tasks: %v", states)
-		if time.Now().After(end) {
-			return fmt.Errorf("of %d tasks only %d run after %s", want, n, limit)
-		}
-		time.Sleep(max(time.Second, time.Duration(r.services)*time.Millisecond))
+// rest measures the cluster while nothing changes.
+func (c *cluster) rest(ctx context.Context) error {
+	tasks, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: fmt.Sprintf("n%d", alone)}))
+	if err != nil {
+		return err
 	}
+	sleep.For(ctx, c.idle/3)
+	leader, worker, others := meter(c.leader), meter(c.procs[managers]), meter(c.procs[alone:]...)
+	sleep.For(ctx, c.idle)
+	_, cores, mb := worker()
+	row(fmt.Sprintf("an idle agent with %d tasks", len(tasks.Msg.Tasks)), "%.1f %% of a core, %d MB", 100*cores, mb)
+	_, cores, mb = leader()
+	row("the idle leader", "%.2f cores, %d MB", cores, mb)
+	_, cores, mb = others()
+	row(fmt.Sprintf("the %d idle agents that share processes", c.nodes-alone), "%.2f cores, %d MB", cores, mb)
+	return ctx.Err()
 }
 
-// idle tells what the leader and one worker use while nothing changes.
-func (r *run) idle(when string) {
-	const seconds = 10
-	before := []float64{cpu(r.pids[0]), cpu(r.pids[1]), sum(r.pids[2:])}
-	time.Sleep(seconds * time.Second)
-	fmt.Printf("%s: leader %.1f %% of a core, %d MB; worker %.1f %%, %d MB; all others together %.0f %%, %d MB\n", when,
-		100*(cpu(r.pids[0])-before[0])/seconds, rss(r.pids[0]), 100*(cpu(r.pids[1])-before[1])/seconds, rss(r.pids[1]), 100*(sum(r.pids[2:])-before[2])/seconds, rssAll(r.pids[2:]))
-}
-
-// oneMore measures a service from its creation until it runs and all nodes follow.
-func (r *run) oneMore(ctx context.Context, ctl shoalv1connect.ControlClient) error {
+// oneMore measures services with one replica, from the request until they run and all nodes follow.
+func (c *cluster) oneMore(ctx context.Context, network string, at int) error {
+	if err := c.createNetwork(ctx, network, 0, 0); err != nil {
+		return err
+	}
 	var took []float64
-	for i := range 9 {
-		begin := time.Now()
-		name := fmt.Sprintf("more%d", i)
-		if err := create(ctx, ctl, name, "net0", 1); err != nil {
+	for i := range 11 {
+		sleep.For(ctx, c.idle/100)
+		began, name := time.Now(), fmt.Sprintf("%s%d", network, i)
+		if err := c.createService(ctx, name, network, 1); err != nil {
 			return err
 		}
-		wctx, cancel := context.WithTimeout(ctx, time.Minute)
-		stream, err := ctl.Watch(wctx, connect.NewRequest(&shoalv1.WatchRequest{Services: []string{name}}))
-		if err != nil {
-			cancel()
+		if _, err := c.awaitServices(ctx, name); err != nil {
 			return err
 		}
-		up := false
-		for !up && stream.Receive() {
-			for _, s := range stream.Msg().Services {
-				up = s.Running == 1 && len(s.Behind) == 0
-			}
-		}
-		err = stream.Err()
-		cancel()
-		stream.Close()
-		if !up {
-			return fmt.Errorf("service %s does not run: %w", name, err)
-		}
-		took = append(took, time.Since(begin).Seconds())
+		took = append(took, time.Since(began).Seconds())
 	}
 	slices.Sort(took)
-	fmt.Printf("one more service, to running and followed by all: %.2f s (median of %d; %.2f to %.2f)\n", took[len(took)/2], len(took), took[0], took[len(took)-1])
+	row(fmt.Sprintf("one more service at %d, until it runs", at), "%.3f s (median of %d; %.3f to %.3f)", took[len(took)/2], len(took), took[0], took[len(took)-1])
 	return nil
 }
 
-// cpu is the processor time of a process, in seconds (proc(5)).
-func cpu(pid int) float64 {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+// changes gives some services one more replica, and looks which nodes hear of it, and when.
+func (c *cluster) changes(ctx context.Context) error {
+	var took []float64
+	private := max(1, c.networks()-c.published)
+	rounds, needless := min(20, private), 0
+	for i := range rounds {
+		before, err := c.states(nil)
+		if err != nil {
+			return err
+		}
+		began, names := time.Now(), c.servicesOn(i*private/rounds)
+		if _, err := c.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: names[0], Replicas: new(int32(c.replicas + 1))})); err != nil {
+			return err
+		}
+		now, err := c.awaitServices(ctx, names...)
+		if err != nil {
+			return err
+		}
+		var after map[string]nodeState
+		sleep.For(ctx, c.idle/60) // for what comes late to nodes that don't need it
+		if err := until(ctx, time.Second, func() (wrong string, err error) {
+			after, wrong, err = c.compare(now.Services, now.Tasks)
+			return wrong, err
+		}); err != nil {
+			return err
+		}
+		for node, s := range after {
+			if s.Backends != nil {
+				took = append(took, s.Changed.Sub(began).Seconds())
+			} else if s.Heard != before[node].Heard {
+				needless++
+			}
+		}
+	}
+	slices.Sort(took)
+	row("a new replica, from the request until it is in the virtual IP of a node that needs it", "median %.2f s, p99 %.2f s (%d changes, %d nodes)", took[len(took)/2], took[len(took)*99/100], rounds, len(took))
+	row("other nodes that got an assignment or an endpoint meanwhile", "%d", needless)
+	return nil
+}
+
+func (c *cluster) loseRack(ctx context.Context) error {
+	began, leader := time.Now(), meter(c.leader)
+	if err := c.lose(ctx, c.procs[alone]); err != nil {
+		return err
+	}
+	down := 0
+	if err := until(ctx, 2*time.Second, func() (_ string, err error) {
+		if down, err = c.listNodes(ctx); down < c.rack {
+			return fmt.Sprintf("%d nodes are down", down), err
+		}
+		return c.missing(ctx)
+	}); err != nil {
+		return err
+	}
+	took := time.Since(began)
+	_, cores, _ := leader()
+	last, lost, err := c.verify(ctx)
+	row(fmt.Sprintf("%d nodes are lost, until their tasks run elsewhere and every virtual IP is right", c.rack),
+		"%.0f s; %d nodes down, %d tasks replaced; the leader used %.2f cores", max(took, last.Sub(began)).Seconds(), down, lost, cores)
+	return err
+}
+
+func (c *cluster) loseLeader(ctx context.Context) error {
+	began := time.Now()
+	if err := c.lose(ctx, c.leader); err != nil {
+		return err
+	}
+	c.ctl = c.client(c.procs[0])
+	if err := c.createService(ctx, "after", "last", 1); err != nil {
+		return err
+	}
+	accepted := time.Since(began)
+	if _, err := c.awaitServices(ctx, "after"); err != nil {
+		return err
+	}
+	ran := time.Since(began)
+	sleep.For(ctx, c.idle*2/3) // nodes that don't find the new leader would be down by then
+	down, err := c.listNodes(ctx)
 	if err != nil {
-		return 0
+		return err
 	}
-	f := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	u, _ := strconv.ParseFloat(f[11], 64)
-	s, _ := strconv.ParseFloat(f[12], 64)
-	return (u + s) / 100
+	row("the leader's machine is lost, until another has accepted a new service", "%.1f s; it runs after %.1f s; %d nodes down", accepted.Seconds(), ran.Seconds(), down)
+	_, _, err = c.verify(ctx)
+	return err
 }
 
-func sum(pids []int) (out float64) {
-	for _, p := range pids {
-		out += cpu(p)
+func (c *cluster) wait(ctx context.Context) error {
+	if c.hold > 0 {
+		say("holding; try SHOAL_SOCKET=%s/n%d.sock shoal node ls", c.dir, c.leader.first)
+		sleep.For(ctx, c.hold)
 	}
-	return out
-}
-
-// rss is the memory of a process that is in RAM, in MB.
-func rss(pid int) int {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-	if f := strings.Fields(string(b)); len(f) > 1 {
-		pages, _ := strconv.Atoi(f[1])
-		return pages * syscall.Getpagesize() >> 20
-	}
-	return 0
-}
-
-func rssAll(pids []int) (out int) {
-	for _, p := range pids {
-		out += rss(p)
-	}
-	return out
+	return nil
 }
