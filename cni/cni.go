@@ -83,22 +83,20 @@ func (p plugin) with(timeout time.Duration, fn func(context.Context, *call) erro
 			return err
 		}
 		socket := cmp.Or(r.Socket, p.socket)
-		turn := takeTurn(filepath.Join(filepath.Dir(socket), "cni.lock"), timeout)
-		ctx, cancel := context.WithDeadline(context.Background(), turn.since.Add(timeout))
-		defer cancel()
-		err = fn(ctx, &call{request: r, api: client.New(socket)})
-		turn.end(err == nil && ctx.Err() == nil)
+		late, err := inTurn(filepath.Join(filepath.Dir(socket), "cni.lock"), timeout, args.ContainerID != "", func(ctx context.Context) error {
+			return fn(ctx, &call{request: r, api: client.New(socket)})
+		})
 		if err == nil {
 			return nil
 		}
 		var told *types.Error
 		coded := errors.As(err, &told)
-		if end, _ := ctx.Deadline(); time.Until(end) < timeout/100 { // the agent may notice first
-			late := types.NewError(types.ErrTryAgainLater, fmt.Sprintf("Shoal's agent or managers didn't finish within %s: check with 'shoal doctor' and 'shoal node ls'", timeout), client.Message(err))
+		if late {
+			slow := types.NewError(types.ErrTryAgainLater, fmt.Sprintf("Shoal's agent or managers didn't finish within %s: check with 'shoal doctor' and 'shoal node ls'", timeout), client.Message(err))
 			if coded {
-				late.Code = told.Code
+				slow.Code = told.Code
 			}
-			return late
+			return slow
 		}
 		if coded {
 			return told

@@ -239,8 +239,9 @@ func (r *Runtime) find(id string) *entry {
 // ours returns the name under which this instance has a namespace, or "".
 func (r *Runtime) ours(file string) (string, error) {
 	names, err := nl.List(r.cfg.Instance + "-")
+	is, _ := os.Stat(file) // Adopt reports a file that is missing
 	for _, n := range names {
-		if nl.SameNamespace(file, nl.Path(n)) {
+		if other, _ := os.Stat(nl.Path(n)); os.SameFile(is, other) {
 			return n, nil
 		}
 	}
@@ -368,21 +369,20 @@ func (r *Runtime) Release(ctx context.Context, id string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.all[id]
-	if e == nil {
+	if e == nil || e.Status.Sandbox.Netns == "" {
 		return nil
 	}
 	r.end(e)
 	e.closeDNS()
 	r.keep()
-	if ns := e.Status.Sandbox.Netns; ns != "" {
-		r.mu.Unlock() // the kernel takes long, and serves many such calls in the same time
-		err := r.leave(ns)
-		r.mu.Lock()
-		if err != nil {
-			return err
-		}
-		e.Status.Sandbox = runtime.Sandbox{}
+	ns := e.Status.Sandbox.Netns
+	r.mu.Unlock() // the kernel takes long, and serves many such calls in the same time
+	err := r.leave(ns)
+	r.mu.Lock()
+	if err != nil {
+		return err
 	}
+	e.Status.Sandbox = runtime.Sandbox{}
 	if r.save(e) != nil { // a full disk must not keep the addresses
 		return os.RemoveAll(r.path(id))
 	}
@@ -429,13 +429,20 @@ func (r *Runtime) List(ctx context.Context) ([]runtime.Status, error) {
 // Status implements runtime.Runtime.
 func (r *Runtime) Status(ctx context.Context, id string) (runtime.Status, error) {
 	r.mu.Lock()
-	if e := r.all[id]; e != nil {
-		defer r.mu.Unlock()
-		r.look(e)
-		return e.Status, nil
+	e := r.all[id]
+	if e == nil {
+		r.mu.Unlock()
+		return r.Runtime.Status(ctx, id)
 	}
+	was := *e
 	r.mu.Unlock()
-	return r.Runtime.Status(ctx, id)
+	if was.Status.State == runtime.Exited || was.there() { // without the lock: runners ask all the time
+		return was.Status, nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.look(e)
+	return e.Status, nil
 }
 
 // Events implements runtime.Runtime.
