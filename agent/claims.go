@@ -86,6 +86,8 @@ type claim struct {
 	queued  bool   // it is in claims.again
 	kept    bool   // it is known from given.json, and no manager has answered since
 	look    uint64 // View that it was last in
+
+	before *spec.Endpoint // what was given before e changed, see standIn
 }
 
 type verdict int
@@ -114,6 +116,7 @@ func (c *claims) refused(e spec.Endpoint) bool {
 		x = &claim{e: e, early: !c.networks[e.Network]}
 		c.known[k] = x
 	case !sameClaim(x.e, e):
+		x.keepGiven()
 		// Another name of what was given counts meanwhile: its connections go on.
 		x.early = x.verdict == given && x.e.Service == e.Service && slices.Equal(x.e.Addrs, e.Addrs)
 		c.release(k, x)

@@ -28,6 +28,7 @@ type inputs struct {
 	first bool
 	// refused reports endpoints to leave out; nil: none.
 	refused func(spec.Endpoint) bool
+	standIn StandIns // nil: none
 	// managers caches parts between Views; nil: no cache.
 	managers *managers
 }
@@ -155,6 +156,8 @@ func compose(in inputs) *spec.View {
 		for _, e := range in.gossip.Endpoints {
 			if present[e.Network] && (in.refused == nil || !in.refused(e)) {
 				v.Endpoints = append(v.Endpoints, e)
+			} else if present[e.Network] && in.standIn != nil {
+				v.Endpoints = append(v.Endpoints, in.standIn.StandIn(e)...)
 			}
 		}
 		for _, e := range in.gossip.Away {

@@ -269,7 +269,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 	here, assigned, snap := src.Here(), src.Assigned(), d.gossip.Snapshot()
 	v := compose(inputs{
 		self: d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
-		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(), managers: &d.made.managers,
+		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(), standIn: standIns(src), managers: &d.made.managers,
 	})
 	if v.Complete {
 		d.waited.Store(true) // don't wait for nodes that join later

@@ -314,8 +314,10 @@ func TestDowngradeWithContainers(t *testing.T) {
 	long(t)
 	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.Levels[6], "shoal", "")
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
-	s.install(now)
+	s.install(old) // node1 keeps the cluster at its level
 	s = own(t, "cnidown", lab.Options{Nodes: 2, Managers: 2, Binary: s.Binary})
+	s.install(now)
+	s.restartAgent("node2")
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1000")
 	conf, c := s.conf("node2", "app", "{}"), s.container("old")
