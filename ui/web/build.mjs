@@ -14,7 +14,7 @@ await build({
   jsx: "automatic",
   jsxImportSource: "preact",
   charset: "utf8",
-  legalComments: "inline",
+  footer: { js: `/* Preact\n${await readFile("node_modules/preact/LICENSE", "utf8")}*/` },
   logLevel: "warning",
 });
 for (const f of ["index.html", "icon.svg"]) await copyFile("src/" + f, "../dist/" + f);

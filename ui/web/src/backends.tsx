@@ -21,7 +21,7 @@ interface Kernels {
 
 function balancerRow({ nodes, network, vip, open, backends }: Balancer) {
   const names = backends.map(
-    ({ task = "unknown task", addr, weight }) => `${task} (${addr}${weight ? "" : ", draining"})`,
+    ({ task = "another task", addr, weight }) => `${task} (${addr}${weight ? "" : ", draining"})`,
   );
   return (
     <tr class={open ? "" : "error"}>
