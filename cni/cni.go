@@ -265,7 +265,8 @@ func (p plugin) gc(ctx context.Context, c *call) error {
 	var wg sync.WaitGroup // the agent limits how many calls are in progress
 	for i, t := range all {
 		a := client.AttachmentOn(t, network.ID)
-		if a != nil && !slices.Contains(c.ValidAttachments, types.GCAttachment{ContainerID: t.GetSpec().GetOwner().GetId(), IfName: a.GetIface()}) {
+		ours := a != nil && t.GetSpec().GetLabels()[labelConfig] == c.ownName()
+		if ours && !slices.Contains(c.ValidAttachments, types.GCAttachment{ContainerID: t.GetSpec().GetOwner().GetId(), IfName: a.GetIface()}) {
 			wg.Go(func() { errs[i] = c.node.Detach(ctx, t, network.ID) })
 		}
 	}

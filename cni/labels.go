@@ -51,7 +51,22 @@ func (r request) labels(ctx context.Context) map[string]string {
 	for _, l := range r.Args.CNI.Labels {
 		out[l.Key] = l.Value
 	}
+	if name := r.ownName(); name != "" {
+		out[labelConfig] = name
+	}
 	return spec.AttachedLabels(out)
+}
+
+// labelConfig has the ownName of a container's first configuration. Several configurations can
+// lead to one network, and GC of one must leave the containers of the others.
+const labelConfig = "shoal.cni.config"
+
+// ownName returns the configuration's name, or "" if that is the network's.
+func (r request) ownName() string {
+	if r.Name == r.Network {
+		return ""
+	}
+	return r.Name
 }
 
 // flagValue returns the value of a flag in a command line, or "".

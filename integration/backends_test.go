@@ -86,6 +86,8 @@ func TestAttachedBackends(t *testing.T) {
 	two := attach("two", "node2", "net1")
 	s.backends("shop", 1, 2)
 	must(contains(s.ok("node1", "shoal svc ps shop"), "listens on no port"))
+	// GC of another configuration of the network leaves them alone.
+	s.plugin("GC", with(with(s.conf("node2", "app", "{}"), "name", "second"), "network", "app"), "")
 	two.serve()
 	s.backends("shop", 2, 2)
 	s.fair("published", s.outsideLoad("-n", "20", "http://"+s.addrOf("node1")+":18094/"), 2)
