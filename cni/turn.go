@@ -56,8 +56,11 @@ func awaitTurn(ctx context.Context, fd uintptr) {
 			return
 		}
 	}
-	got := make(chan error, 1)
-	go func() { got <- lock(unix.F_OFD_SETLKW, rand.IntN(turns)) }() // ends with the process at the latest
+	got := make(chan struct{})
+	go func() { // ends with the process at the latest
+		defer close(got)
+		_ = lock(unix.F_OFD_SETLKW, rand.IntN(turns)) // without locks the plugin works at once
+	}()
 	select {
 	case <-got:
 	case <-ctx.Done():
