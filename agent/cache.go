@@ -28,15 +28,52 @@ type cachedAssignment struct {
 	Sum *string `json:"sum,omitempty"`
 }
 
-func encodeAssignment(a *assignment, id *identity) ([]byte, error) {
-	b, err := json.Marshal(cachedAssignment{Cluster: id.Cluster.ID, Node: id.NodeID, Identity: id, assignment: *a})
+// assignmentEncoder writes assignment.json. It keeps the encoded nodes, which are most of the file in
+// a large cluster and rarely change.
+type assignmentEncoder struct {
+	of    *assignment
+	nodes map[string]encodedNode // by ID
+}
+
+type encodedNode struct {
+	version uint64
+	text    []byte
+}
+
+func (e *assignmentEncoder) encode(a *assignment, id *identity) ([]byte, error) {
+	// The outer field hides the assignment's own, and comes last.
+	b, err := json.Marshal(struct {
+		cachedAssignment
+		Nodes [0]spec.Node `json:"nodes"`
+	}{cachedAssignment: cachedAssignment{Cluster: id.Cluster.ID, Node: id.NodeID, Identity: id, assignment: *a}})
 	if err != nil {
 		return nil, err
 	}
-	return compactSum.add(b), nil
+	if !a.Follows(e.of.plane()) || len(e.nodes) > len(a.Nodes) {
+		e.nodes = map[string]encodedNode{}
+	}
+	e.of = a
+	parts := [][]byte{b[:len(b)-len("]}")]}
+	for i := range a.Nodes {
+		n := &a.Nodes[i]
+		known, ok := e.nodes[n.ID]
+		if !ok || known.version != n.Version {
+			text, err := json.Marshal(n)
+			if err != nil {
+				return nil, err
+			}
+			known = encodedNode{n.Version, append([]byte(","), text...)}
+			e.nodes[n.ID] = known
+		}
+		if i == 0 {
+			known.text = known.text[1:]
+		}
+		parts = append(parts, known.text)
+	}
+	return compactSum.add(slices.Concat(append(parts, []byte("]}"))...)), nil
 }
 
-// decodeAssignment reads what encodeAssignment wrote for this node, or a version
+// decodeAssignment reads what an assignmentEncoder wrote for this node, or a version
 // of before, which said neither whose it is nor a checksum: it must name this node
 // at least.
 func decodeAssignment(b []byte, cluster, node string) (*assignment, error) {
@@ -122,7 +159,7 @@ func (m *member) saveAssignment(a *assignment) {
 	m.mu.Lock()
 	id := *m.ident
 	m.mu.Unlock()
-	b, err := encodeAssignment(a, &id)
+	b, err := m.encoder.encode(a, &id)
 	if err == nil {
 		err = durable.WriteFile(m.assignmentPath(), b)
 	}

@@ -27,7 +27,7 @@ func self(cluster, node string) *identity {
 // TestCachedAssignment: only what was written for this node, whole, is known.
 // Everything else is not known, which is not the same as empty.
 func TestCachedAssignment(t *testing.T) {
-	whole, err := encodeAssignment(cached(), self("c1", "n1"))
+	whole, err := new(assignmentEncoder).encode(cached(), self("c1", "n1"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,8 +45,8 @@ func TestCachedAssignment(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, a, err)
 		}
 	}
-	foreign, _ := encodeAssignment(cached(), self("c2", "n1"))
-	other, _ := encodeAssignment(cached(), self("c1", "n2"))
+	foreign, _ := new(assignmentEncoder).encode(cached(), self("c2", "n1"))
+	other, _ := new(assignmentEncoder).encode(cached(), self("c1", "n2"))
 	fewer := cached()
 	fewer.Tasks = nil
 	less, _ := json.Marshal(fewer)
@@ -116,5 +116,28 @@ func TestUnknownAssignment(t *testing.T) {
 	}
 	if m.loadAssignment(); m.cacheFault() != nil || m.assigned == nil || m.assigned.known() {
 		t.Errorf("after init: %+v, %v", m.assigned, m.cacheFault())
+	}
+}
+
+func TestSavedNodesFollowChanges(t *testing.T) {
+	var e assignmentEncoder
+	var before *assignment
+	for _, nodes := range [][]spec.Node{
+		{{ID: "b", Name: "one", Version: 1}},
+		{{ID: "a", Version: 2}, {ID: "b", Name: "one", Version: 1}},
+		{{ID: "a", Version: 2}, {ID: "b", Name: "two", Version: 3}},
+		{{ID: "b", Name: "two", Version: 3}},
+	} {
+		a := &assignment{}
+		a.Index, a.Nodes = 1, nodes
+		a.Told(before.plane())
+		before = a
+		b, err := e.encode(a, &identity{NodeID: "b"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := decodeAssignment(b, "", "b"); err != nil || !reflect.DeepEqual(got.Nodes, nodes) {
+			t.Errorf("%v was saved as %s: %v", nodes, b, err)
+		}
 	}
 }

@@ -89,7 +89,7 @@ func memberDir(t *testing.T) (string, *identity) {
 	}
 	a := cached()
 	a.Nodes[0].ID = id.NodeID
-	b, err := encodeAssignment(a, id)
+	b, err := new(assignmentEncoder).encode(a, id)
 	if err != nil {
 		t.Fatal(err)
 	}

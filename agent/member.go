@@ -89,8 +89,9 @@ type member struct {
 	renewed  *shoalv1.RenewCertificateResponse // by what the managers said; nil: that is done with
 	leftover bool                              // what it had as a manager is to be removed still
 
-	saveMu sync.Mutex // one writer of each file at a time
-	kept   kept
+	saveMu  sync.Mutex // one writer of each file at a time
+	encoder assignmentEncoder
+	kept    kept
 
 	directory directory
 
@@ -133,8 +134,8 @@ func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.L
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Policy: cfg.Policy,
 		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.passed(plane, p); m.observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
-	// behind it finds the leader.
-	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal")
+	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
+	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
 	return m, nil
 }
 

@@ -14,7 +14,7 @@ func TestFilesRoundTrip(t *testing.T) {
 	id := filled.Value[identity]()
 	a := filled.Value[assignment]()
 	a.Nodes[0].ID = id.NodeID
-	b, err := encodeAssignment(&a, &id)
+	b, err := new(assignmentEncoder).encode(&a, &id)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,8 @@ func (a *Assignment) Told(before *Assignment) {
 	}
 }
 
-// follows reports whether a was made from before by changes alone.
-func (a *Assignment) follows(before *Assignment) bool {
+// Follows reports whether a was made from before by changes alone.
+func (a *Assignment) Follows(before *Assignment) bool {
 	return a != nil && before != nil && (a == before || a.told != nil && a.told == before.told)
 }
 

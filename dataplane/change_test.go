@@ -154,7 +154,7 @@ func TestAssignmentsFollow(t *testing.T) {
 		a, before *Assignment
 		want      bool
 	}{{a, a, true}, {next, a, true}, {other, a, false}, {a, nil, false}, {nil, nil, false}, {cached, cached, true}, {&Assignment{Index: 1}, cached, false}, {a, cached, false}} {
-		if got := c.a.follows(c.before); got != c.want {
+		if got := c.a.Follows(c.before); got != c.want {
 			t.Errorf("%+v after %+v: %t", c.a, c.before, got)
 		}
 	}

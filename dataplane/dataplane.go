@@ -281,7 +281,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 	}
 	was := d.view.Load()
 	differs := func(v, was *spec.View) spec.Change {
-		if !assigned.follows(d.made.of) {
+		if !assigned.Follows(d.made.of) {
 			return spec.ChangedAll
 		}
 		return v.Changes(was)

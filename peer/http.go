@@ -205,6 +205,8 @@ func client(dial func(ctx context.Context, network, addr string) (net.Conn, erro
 	return &http.Client{Transport: &http.Transport{
 		Protocols:   p,
 		DialContext: dial,
+		// Callers that want compressed answers ask for them.
+		DisableCompression: true,
 		// A peer that vanished without a word is found out even while a
 		// stream is silent.
 		HTTP2:           &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 3 * time.Second},
