@@ -26,7 +26,7 @@ func measure(ctx context.Context, o options) (err error) {
 		if o.dir, err = os.MkdirTemp("/dev/shm", "fleet-"); err != nil {
 			return err
 		}
-		defer os.RemoveAll(o.dir)
+		defer func() { _ = os.RemoveAll(o.dir) }()
 	}
 	c := &cluster{options: o}
 	defer func() {
