@@ -59,6 +59,11 @@ func (c container) serve() (stop func()) {
 // they listen, with the service's ports and rules.
 func TestAttachedBackends(t *testing.T) {
 	onlyNative(t)
+	t.Cleanup(func() { // after the lab is down
+		if left, _ := nl.List("shoal-" + labName("back") + "-"); len(left) > 0 {
+			t.Errorf("the lab has left namespaces: %v", left)
+		}
+	})
 	s := own(t, "back", lab.Options{Nodes: 2, Managers: 1})
 	must := func(err error) {
 		t.Helper()

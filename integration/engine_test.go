@@ -139,7 +139,7 @@ func (d *dockerEngine) powerOff() {
 }
 
 func (d *dockerEngine) pluginSocket() string {
-	return filepath.Join(driver.PluginDir, d.Name+"-"+d.node+".sock")
+	return filepath.Join(driver.PluginDir, "shoal-"+d.Name+"-"+d.node+".sock")
 }
 
 // unmountBelow removes the mounts that an Engine has left in a directory.

@@ -656,7 +656,7 @@ func (l *Lab) Link(node string, up bool) error {
 // namespaces are those that a node's agent has made.
 func (l *Lab) namespaces(n *Node) []string {
 	var out []string
-	for _, kind := range []string{"-net-", "-task-"} {
+	for _, kind := range []string{"-net-", "-task-", "-attached-"} {
 		names, _ := nl.List(n.Netns + kind)
 		out = append(out, names...)
 	}
