@@ -90,3 +90,15 @@ func TestLeaderLooksAtSilentMachines(t *testing.T) {
 		ms.wg.Wait()
 	})
 }
+
+func TestSilenceBeginsAtTheJoin(t *testing.T) {
+	var tuning Tuning
+	tuning.defaults()
+	n, lastSeen, joined := numberedNode(2), map[string]time.Time{}, time.Now()
+	n.Status = spec.NodeReady
+	for down, now := range []time.Time{joined, joined.Add(tuning.DownRegardless + time.Second)} {
+		if got := judge([]spec.Node{n}, "id1", silentSince(lastSeen, now), nil, nil, now, tuning); len(got) != down {
+			t.Errorf("%s after a node joined, without a report: %v", now.Sub(joined), got)
+		}
+	}
+}

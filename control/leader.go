@@ -260,12 +260,8 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 		var large bool
 		m.fsm.read(func(s *state.State) { nodes, large = s.Nodes(), s.Large(m.cfg.Tuning.LargeAbove) })
 		m.mu.Lock()
-		seen := func(id string) time.Time {
-			if t, ok := m.lastSeen[id]; ok {
-				return t
-			}
-			return since
-		}
+		seen := silentSince(m.lastSeen, since)
+		since = time.Now()
 		live := m.cfg.Liveness()
 		if large {
 			live = machines.liveness(ctx, nodes, m.cfg.Present, func(id string) bool { return time.Since(seen(id)) > m.cfg.Tuning.DownAfter })
@@ -281,6 +277,17 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 		if _, err := m.Propose(ctx, state.Command{SetNodeStatus: &state.SetNodeStatus{Nodes: changes}}); err != nil && ctx.Err() == nil {
 			m.log.Warn("can't store a node's status; retrying", "error", err)
 		}
+	}
+}
+
+// silentSince returns when each node was last heard of. The silence of a node without a report
+// begins when it is first asked for: it may have joined a moment ago.
+func silentSince(lastSeen map[string]time.Time, first time.Time) func(id string) time.Time {
+	return func(id string) time.Time {
+		if _, ok := lastSeen[id]; !ok {
+			lastSeen[id] = first
+		}
+		return lastSeen[id]
 	}
 }
 
