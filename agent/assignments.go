@@ -61,7 +61,7 @@ func (m *member) followAssignments(resume bool) error {
 	first := true
 	var a *assignment // as this stream told it
 	for stream.Receive() {
-		silent.Reset(streamSilence)
+		silent.Reset(m.patience(streamSilence))
 		m.answer()
 		msg := stream.Msg()
 		if first {

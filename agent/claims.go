@@ -296,10 +296,10 @@ func (c *claims) answered(keys []claimKey, eps []spec.Endpoint, no map[uint32]bo
 
 // rested has claimGrace begin with the first question that got no answer. In a large cluster
 // the last answer may be old only because nothing was asked.
-func (c *claims) rested(now time.Time) {
+func (c *claims) rested(asked time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.answer = now.Add(-claimTimeout)
+	c.answer = asked
 }
 
 // disputed reports whether the managers have denied a claim.
@@ -357,9 +357,10 @@ func (m *member) claimLoop() {
 		if len(keys) == 0 {
 			continue
 		}
+		asked := time.Now()
 		no, err := m.askClaims(eps)
 		if err != nil && !failed && m.large() {
-			m.claims.rested(time.Now())
+			m.claims.rested(asked)
 		}
 		failed = err != nil
 		if m.ctx.Err() != nil {
@@ -487,7 +488,7 @@ func (m *member) askClaims(eps []spec.Endpoint) (no map[uint32]bool, err error) 
 		}
 		req.Claims = append(req.Claims, x)
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, claimTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, m.patience(claimTimeout))
 	defer cancel()
 	resp, err := m.client.CheckEndpoints(ctx, connect.NewRequest(req))
 	if err != nil {

@@ -91,6 +91,16 @@ func (m *member) large() bool {
 	return m.assigned != nil && m.assigned.Large
 }
 
+// patience returns how long to wait for the leader. A large cluster waits longer: if its nodes all
+// gave up on a slow leader and connected again, they would keep it slow. The connection's own pings
+// find a leader that is gone.
+func (m *member) patience(usual time.Duration) time.Duration {
+	if m.large() {
+		return min(5*usual, 10*time.Second)
+	}
+	return usual
+}
+
 // hearWait bounds hear. It is longer than a partner takes to be found dead.
 const hearWait = 5 * time.Second
 

@@ -329,8 +329,8 @@ func (m *member) managerAddrs() []string {
 		}
 	}
 	if m.assigned != nil {
-		for _, n := range m.assigned.Nodes {
-			if n.Role == spec.RoleManager && n.ID != m.ident.NodeID {
+		for i := range m.assigned.Nodes {
+			if n := &m.assigned.Nodes[i]; n.Role == spec.RoleManager && n.ID != m.ident.NodeID {
 				add(netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
 			}
 		}
@@ -617,7 +617,7 @@ func (m *member) report() error {
 	for _, d := range dark {
 		req.DarkPeers = append(req.DarkPeers, d.id)
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, m.patience(reportTimeout))
 	defer cancel()
 	resp, err := m.client.Report(ctx, connect.NewRequest(req))
 	if err != nil {

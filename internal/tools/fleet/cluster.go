@@ -22,7 +22,7 @@ import (
 const (
 	managers = 3
 	alone    = managers + 1 // nodes with a process of their own
-	crewSize = 240          // an agent has a socket for each task, and a process may have 20,000
+	crewSize = 120          // more would wait for seconds while their garbage is collected
 	patience = 10 * time.Minute
 )
 

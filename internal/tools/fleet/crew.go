@@ -78,7 +78,7 @@ func serveCrew(ctx context.Context, o options, first, count int) error {
 }
 
 // agentHeap is about the heap of an agent with 50 tasks, in bytes.
-const agentHeap = 12 << 20
+const agentHeap = 14 << 20
 
 // useHugePages reserves heap, and asks for huge pages there. Hundreds of agents that take turns miss
 // the TLB all the time, which an agent with a machine of its own doesn't.

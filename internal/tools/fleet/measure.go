@@ -15,7 +15,7 @@ import (
 )
 
 // deploying bounds how many networks get their services at the same time.
-const deploying = 24
+const deploying = 10
 
 func row(what, format string, args ...any) {
 	fmt.Printf("| %s | %s |\n", what, fmt.Sprintf(format, args...))
@@ -113,7 +113,7 @@ func (c *cluster) fill(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return until(ctx, time.Second, func() (string, error) { return c.missing(ctx, names...) })
+		return until(ctx, time.Second/2, func() (string, error) { return c.missing(ctx, names...) })
 	})
 	if err == nil {
 		err = until(ctx, time.Second, func() (string, error) { return c.missing(ctx) })
