@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +28,9 @@ type fsm struct {
 	stuck   error // why nothing more is applied; nil: all is
 	level   error // why the last snapshot could not be restored: it is of a newer version
 
+	// roles is read for each of Raft's heartbeats, which must not wait for mu; nil: no command yet.
+	roles atomic.Pointer[roles]
+
 	assignedMu sync.Mutex      // taken after mu
 	assigned   map[string]bell // by node, of a change of its assignment
 	listed     bell            // of a change of the list of nodes
@@ -33,6 +38,23 @@ type fsm struct {
 
 func newFSM(log *slog.Logger) *fsm {
 	return &fsm{log: log, events: newEventLog(), st: state.New(), changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
+}
+
+// roles are those of the nodes at an index, by ID.
+type roles struct {
+	index uint64
+	of    map[string]string
+}
+
+// noteRoles follows the state. f.mu is held.
+func (f *fsm) noteRoles(changed bool) {
+	next := &roles{index: f.st.Index()}
+	if was := f.roles.Load(); was != nil && !changed {
+		next.of = was.of
+	} else {
+		next.of = f.st.Roles()
+	}
+	f.roles.Store(next)
 }
 
 // read calls fn with the state, which fn must not keep.
@@ -128,6 +150,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return state.Result{Err: f.stuck}
 	}
 	r := f.st.Apply(l.Index, cmd)
+	f.noteRoles(f.st.Effect().Listed)
 	at := l.AppendedAt
 	if at.IsZero() {
 		at = time.Now()
@@ -149,7 +172,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stuck != nil {
 		return nil, f.stuck // the entries are still needed
 	}
-	b, err := f.st.Snapshot()
+	b, err := f.st.SnapshotParts()
 	if err != nil {
 		return nil, fmt.Errorf("snapshot of the cluster state: %w", err)
 	}
@@ -173,15 +196,20 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.st, f.stuck, f.level = st, nil, nil
+	f.noteRoles(true)
 	f.changed.ring()
 	f.tell(state.Effect{All: true})
 	return nil
 }
 
-type snapshot []byte
+type snapshot [][]byte
 
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if _, err := sink.Write(s); err != nil {
+	w := bufio.NewWriterSize(sink, 256<<10)
+	for _, part := range s {
+		_, _ = w.Write(part) // Flush returns the error
+	}
+	if err := w.Flush(); err != nil {
 		_ = sink.Cancel()
 		return err
 	}

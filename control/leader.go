@@ -59,6 +59,10 @@ func (m *Manager) schedule(ctx context.Context) {
 // monitorInterval is how often silence is looked at.
 const monitorInterval = 200 * time.Millisecond
 
+// reconnectTime, times the number of nodes, is how much longer the new leader of a large cluster
+// waits for nodes whose machines respond. All of them connect to it at once.
+const reconnectTime = 60 * time.Millisecond
+
 // seen notes a sign of life of a node.
 func (m *Manager) seen(id string) {
 	m.mu.Lock()
@@ -262,11 +266,14 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 		m.mu.Lock()
 		seen := silentSince(m.lastSeen, since)
 		since = time.Now()
-		live := m.cfg.Liveness()
+		live, tuning := m.cfg.Liveness(), m.cfg.Tuning
 		if large {
+			if grace := tuning.DownRegardless + time.Duration(len(nodes))*reconnectTime; time.Since(m.began) < grace {
+				tuning.DownRegardless = grace
+			}
 			live = machines.liveness(ctx, nodes, m.cfg.Present, func(id string) bool { return time.Since(seen(id)) > m.cfg.Tuning.DownAfter })
 		}
-		changes := judge(nodes, m.cfg.Node.ID, seen, live, m.halting, time.Now(), m.cfg.Tuning)
+		changes := judge(nodes, m.cfg.Node.ID, seen, live, m.halting, time.Now(), tuning)
 		m.mu.Unlock()
 		if len(changes) == 0 {
 			continue

@@ -243,11 +243,9 @@ func (m *Manager) UnlockKey() (key string, generation uint64) {
 // carried out the log's first command, which makes the cluster, and not yet the next,
 // by which the first node is in it. That one was told it was removed, and left.
 func (m *Manager) Standing(id string) (role string, index uint64) {
-	m.fsm.read(func(st *state.State) {
-		if st.HasNodes() {
-			role, index = st.RoleOf(id), st.Index()
-		}
-	})
+	if r := m.fsm.roles.Load(); r != nil && len(r.of) > 0 {
+		role, index = r.of[id], r.index
+	}
 	return role, index
 }
 

@@ -166,7 +166,7 @@ func replaceStore(cfg ManagerConfig, st *state.State, term uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(snapshot(b).Persist(sink), durable.SyncDir(tmp)); err != nil {
+	if err := errors.Join(snapshot{b}.Persist(sink), durable.SyncDir(tmp)); err != nil {
 		return err
 	}
 	// A store without a mark is taken as it is: so either one is right from here on.

@@ -385,6 +385,7 @@ func TestStandingWithoutNodes(t *testing.T) {
 	}
 	apply := func(index uint64, c state.Command) {
 		t.Helper()
+		defer m.fsm.noteRoles(true)
 		if r := m.fsm.st.Apply(index, c.Stamped(state.Level)); r.Err != nil {
 			t.Fatal(r.Err)
 		}

@@ -32,6 +32,15 @@ func (s *State) RoleOf(id string) string {
 	return ""
 }
 
+// Roles returns RoleOf each node, by ID.
+func (s *State) Roles() map[string]string {
+	out := make(map[string]string, len(s.nodes))
+	for id := range s.nodes {
+		out[id] = s.RoleOf(id)
+	}
+	return out
+}
+
 // AssignmentFor returns a node's assignment.
 func (s *State) AssignmentFor(nodeID string) (Assignment, error) {
 	d, err := s.AssignmentSince(nodeID, 0, nil)

@@ -62,6 +62,13 @@ type taskSnapshot struct {
 // Snapshot returns the whole state. States that the same log led to give the
 // same bytes.
 func (s *State) Snapshot() ([]byte, error) {
+	parts, err := s.SnapshotParts()
+	return slices.Concat(parts...), err
+}
+
+// SnapshotParts returns the bytes of Snapshot in small parts. Go can't interrupt the copy of one
+// large buffer, and a garbage collection that waits for it stops Raft's heartbeats.
+func (s *State) SnapshotParts() ([][]byte, error) {
 	out := snapshot{Version: snapshotVersion, Index: s.index, Cluster: s.cluster, Default: s.defaultNet, LastSubnet: s.lastSubnet,
 		LastVNI: s.lastVNI, LastNumber: s.lastNumber, Seq: s.seq, Trust: s.trust, Level: s.level}
 	for _, id := range slices.Sorted(maps.Keys(s.networks)) {
@@ -72,10 +79,6 @@ func (s *State) Snapshot() ([]byte, error) {
 		}
 		out.Networks = append(out.Networks, ns)
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.services)) {
-		v := s.services[id]
-		out.Services = append(out.Services, serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev})
-	}
 	for _, id := range slices.Sorted(maps.Keys(s.nodes)) {
 		out.Nodes = append(out.Nodes, s.nodes[id].Node)
 		if s.nodes[id].expelled {
@@ -85,15 +88,45 @@ func (s *State) Snapshot() ([]byte, error) {
 	for _, id := range slices.Sorted(maps.Keys(s.blobs)) {
 		out.Blobs = append(out.Blobs, *s.blobs[id])
 	}
-	for _, t := range s.tasks {
-		out.Tasks = append(out.Tasks, taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was})
-	}
-	slices.SortFunc(out.Tasks, func(a, b taskSnapshot) int { return cmp.Compare(a.Seq, b.Seq) })
 	b, err := json.Marshal(out)
+	parts := [][]byte{b}
+	if err == nil {
+		parts, err = fillList(parts, "services", slices.Sorted(maps.Keys(s.services)), func(id string) any {
+			v := s.services[id]
+			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev}
+		})
+	}
+	if err == nil {
+		tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
+		parts, err = fillList(parts, "tasks", tasks, func(t *task) any { return &taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was} })
+	}
 	if err != nil {
 		return nil, fmt.Errorf("snapshot of the cluster's state: %w", err)
 	}
-	return b, nil
+	return parts, nil
+}
+
+// fillList puts a JSON list in the place of a member that is null in the last part. No text of a
+// user's can look like that member, because quotes in it are escaped and labels are never null.
+func fillList[T any](parts [][]byte, member string, items []T, value func(T) any) ([][]byte, error) {
+	if len(items) == 0 {
+		return parts, nil
+	}
+	key := `,"` + member + `":`
+	before, after, ok := bytes.Cut(parts[len(parts)-1], []byte(key+"null"))
+	if !ok {
+		return nil, fmt.Errorf("it has no place for its %s", member)
+	}
+	parts[len(parts)-1] = before
+	separator, comma := []byte(key+"["), []byte(",")
+	for _, item := range items {
+		b, err := json.Marshal(value(item))
+		if err != nil {
+			return nil, err
+		}
+		parts, separator = append(parts, separator, b), comma
+	}
+	return append(parts, []byte("]"), after), nil
 }
 
 // Restore is the inverse of Snapshot. It refuses what contradicts itself.
