@@ -159,6 +159,10 @@ func (c *cluster) awaitServices(ctx context.Context, names ...string) (*shoalv1.
 			return stream.Msg(), nil
 		}
 	}
+	if connect.CodeOf(stream.Err()) == connect.CodeUnavailable && sleep.For(ctx, time.Second) {
+		say("watching again: %v", stream.Err())
+		return c.awaitServices(ctx, names...)
+	}
 	return nil, fmt.Errorf("service %s does not run: %w", names[0], stream.Err())
 }
 
@@ -260,15 +264,19 @@ func (c *cluster) verify(ctx context.Context) (last time.Time, lost int, err err
 		if err != nil {
 			return "", err
 		}
-		tasks, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
-		if err != nil {
-			return "", err
+		var tasks []*shoalv1.Task
+		for node := range c.names {
+			of, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: node, All: true}))
+			if err != nil {
+				return "", err
+			}
+			tasks = append(tasks, of.Msg.Tasks...)
 		}
-		lost = len(tasks.Msg.Tasks)
+		lost = len(tasks)
 		for _, s := range services.Msg.Services {
 			lost -= int(s.Desired)
 		}
-		have, wrong, err := c.compare(services.Msg.Services, tasks.Msg.Tasks)
+		have, wrong, err := c.compare(services.Msg.Services, tasks)
 		for _, s := range have {
 			if s.Changed.After(last) {
 				last = s.Changed

@@ -246,7 +246,7 @@ func (c *cluster) loseLeader(ctx context.Context) error {
 		return err
 	}
 	ran := time.Since(began)
-	sleep.For(ctx, c.idle*2/3) // nodes that don't find the new leader would be down by then
+	sleep.For(ctx, c.idle) // for the other nodes to connect to the new leader
 	down, err := c.listNodes(ctx)
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ func startProcess(ctx context.Context, o options, first, count int) (*process, e
 	}
 	argv, env := []string{self, "-first", strconv.Itoa(first), "-count", strconv.Itoa(count), "-dir", o.dir, "-large-above", strconv.Itoa(o.largeAbove), "-cores", strconv.Itoa(o.cores)}, os.Environ()
 	if count > 1 {
-		argv = append([]string{"nice", "-n", "5"}, argv...)
+		argv = append([]string{"nice", "-n", "10"}, argv...)
 		env = append(env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()*count/o.nodes)))
 	}
 	p.cmd = exec.CommandContext(context.WithoutCancel(ctx), argv[0], argv[1:]...) // see kill
