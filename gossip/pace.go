@@ -14,11 +14,22 @@ const paceMost = 16
 type pace struct {
 	delays [7]time.Duration // of the last answers
 	next   int
+	noted  bool // in this round
 }
 
 func (p *pace) note(delay time.Duration) {
-	p.delays[p.next] = delay
+	p.delays[p.next], p.noted = delay, true
 	p.next = (p.next + 1) % len(p.delays)
+}
+
+// endRound forgets old delays if no answer came: all partners may be dead.
+func (p *pace) endRound() {
+	if !p.noted {
+		for i := range p.delays {
+			p.delays[i] /= 2
+		}
+	}
+	p.noted = false
 }
 
 // round returns how long to wait for answers.

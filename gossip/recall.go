@@ -161,6 +161,9 @@ func (g *Gossip) Recall() {
 			if known = out == applied; known {
 				g.recs[id].outdated = k.d.cover != nil && !g.scoped()
 			}
+			if known && g.scoped() {
+				m.path.mtu = k.MTU
+			}
 		}
 		if known && m == nil {
 			m = &member{addr: info.at(), assigned: true, since: time.Now(), path: path{mtu: k.MTU}}

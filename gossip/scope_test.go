@@ -215,6 +215,12 @@ func TestSlowPartnersStayAlive(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.kill(3)
 		c.within(5*time.Second, "a death after the network has recovered")
+		c.net.SetDelay(time.Second)
+		time.Sleep(20 * time.Second)
+		for _, n := range c.all()[1:] {
+			c.kill(n.i)
+		}
+		c.within(25*time.Second, "all others died while the network was slow")
 	})
 }
 

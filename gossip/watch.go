@@ -54,6 +54,7 @@ func (g *Gossip) watchLoop(ctx context.Context) {
 			g.choose(&w, d.scope)
 			out = g.watchRound(d.scope, now, late > max(stalled, round/2))
 		}
+		g.pace.endRound()
 		round = g.pace.round(g.tune.PingInterval)
 		g.mu.Unlock()
 		g.sendAll(out)
