@@ -21,6 +21,8 @@ func TestAssignmentIsWhole(t *testing.T) {
 			if !m.Has(f) {
 				switch f.FullName() {
 				case "shoal.v1.AssignmentsResponse.unchanged", // of a sign of life
+					// What the stream adds: see TestAssignmentsOfALargeCluster.
+					"shoal.v1.AssignmentsResponse.large", "shoal.v1.AssignmentsResponse.hosts", "shoal.v1.AssignmentsResponse.nodes_sum",
 					// What the leader tells people.
 					"shoal.v1.Task.faults", "shoal.v1.Task.revision", "shoal.v1.Service.revision", "shoal.v1.Service.running", "shoal.v1.Service.stale", "shoal.v1.Service.behind", "shoal.v1.Service.faults", "shoal.v1.Service.desired", "shoal.v1.Service.completed", "shoal.v1.Service.to_complete",
 					"shoal.v1.NodeInfo.leader", "shoal.v1.NodeInfo.unreached", "shoal.v1.NodeInfo.voter":

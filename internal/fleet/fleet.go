@@ -81,8 +81,11 @@ func (n *Node) answers(ctx context.Context) error {
 	}
 }
 
+// Heard tells how much a node has heard of the cluster.
+type Heard = agent.Heard
+
 // Heard returns how much the node has heard of the cluster.
-func (n *Node) Heard() agent.Heard { return n.agent.Heard() }
+func (n *Node) Heard() Heard { return n.agent.Heard() }
 
 // Init makes a cluster of the node.
 func (n *Node) Init(ctx context.Context) error {

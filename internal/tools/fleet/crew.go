@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/internal/fleet"
 )
 
@@ -36,7 +35,7 @@ type answer struct {
 }
 
 type nodeState struct {
-	Heard    agent.Heard
+	Heard    fleet.Heard
 	Backends map[netip.Addr][]netip.Addr // by virtual IP
 	Changed  time.Time                   // of Backends
 }
