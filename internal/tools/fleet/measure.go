@@ -31,8 +31,11 @@ func measure(ctx context.Context, o options) (err error) {
 	c := &cluster{options: o}
 	defer func() {
 		// Ends the profile of a step that failed, unless the agents are too busy to answer.
-		done := make(chan error, 1)
-		go func() { done <- c.profile("exit") }()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			_ = c.profile("exit")
+		}()
 		select {
 		case <-done:
 		case <-time.After(5 * time.Second):
