@@ -45,6 +45,24 @@ func TestIsolationOnEachPath(t *testing.T) {
 	}
 }
 
+// TestDevicesAreReadyForTheFastPath: a device drops packets while its qdiscs change. So it has its
+// qdisc from the start, and keeps it, also in a network that has no programs.
+func TestDevicesAreReadyForTheFastPath(t *testing.T) {
+	onlyNative(t)
+	if err := tc.Probe(); err != nil {
+		t.Skipf("the kernel has no fast path: %v", err)
+	}
+	s := shared(t)
+	s.ok("node1", "shoal net create --policy deny strict")
+	s.ok("node1", "shoal run -d --name c1 --node node1 --network strict -- sleep 1d")
+	qdiscs := s.ok("node1", "tc qdisc") + s.ok("node1", "tc -n %s qdisc", s.ovns("node1", "strict"))
+	for _, dev := range []string{"vx", "out", "shp", "sho"} {
+		if !strings.Contains(qdiscs, "clsact ffff: dev "+dev) {
+			t.Errorf("device %s has no clsact qdisc:\n%s", dev, qdiscs)
+		}
+	}
+}
+
 // TestHostBypass: agents set the bypass up, also after a restart; trace and flows know its
 // connections; and a service's rules end it.
 func TestHostBypass(t *testing.T) {

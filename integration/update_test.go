@@ -22,7 +22,7 @@ func TestUpdatePolicies(t *testing.T) {
 	s.ok("node1", "shoal stop c1")
 	l := s.parseLoad(s.ok("node1", "shoal logs c1"))
 	if l.Failed > 0 || l.OK == 0 {
-		t.Errorf("%d of %d requests failed: %v", l.Failed, l.Requests, l.Errors)
+		t.Errorf("%d of %d requests failed: %v, begun %v s after %v", l.Failed, l.Requests, l.Errors, l.Failures, l.Started)
 	}
 	if got := s.ok("node1", "shoal svc inspect web --format {{.Update.State}}"); got != "paused" {
 		t.Errorf("the update is %q", got)

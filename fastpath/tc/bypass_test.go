@@ -169,7 +169,7 @@ func TestBypass(t *testing.T) {
 
 	c.fast = false
 	c.settle()
-	if out := c.sh(`tc -n @host1 qdisc; tc -n @net1 qdisc`); strings.Contains(out, "clsact") || len(c.nodes[0].attached.links) > 0 {
+	if out := c.filters("host1") + c.filters("net1"); out != "" || len(c.nodes[0].attached.links) > 0 {
 		t.Errorf("programs are left without the fast path: %s", out)
 	}
 	c.send(client, server, 1<<20)

@@ -23,7 +23,6 @@ const (
 // namespace.
 type device struct {
 	netlink.Link
-	clsact  bool
 	filters []netlink.Filter
 }
 
@@ -41,8 +40,8 @@ func readFilters(links []netlink.Link) ([]device, error) {
 	}
 	devs := make([]device, len(links))
 	for i, l := range links {
-		devs[i] = device{Link: l, clsact: has[l.Attrs().Index]}
-		if !devs[i].clsact {
+		devs[i] = device{Link: l}
+		if !has[l.Attrs().Index] {
 			continue
 		}
 		for _, side := range []uint32{ingress, egress} {
@@ -75,24 +74,17 @@ func (d device) program(side uint32, name string) ebpf.ProgramID {
 
 // has reports whether the device has a program of the name at these sides, and nothing else.
 func (d device) has(name string, sides []uint32) bool {
-	return d.clsact == (len(sides) > 0) && len(d.filters) == len(sides) &&
-		!slices.ContainsFunc(sides, func(side uint32) bool { return d.program(side, name) == 0 })
+	return len(d.filters) == len(sides) && !slices.ContainsFunc(sides, func(side uint32) bool { return d.program(side, name) == 0 })
 }
 
-// set changes the device so that has is true.
+// set changes the device so that has is true. The qdisc stays when its filters go, because the
+// device would drop packets while it is removed.
 func (d device) set(name string, sides []uint32, program func(side uint32) (*ebpf.Program, error)) error {
 	if d.has(name, sides) {
 		return nil
 	}
 	a := d.Attrs()
-	clsact := &netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: a.Index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}}
-	if len(sides) == 0 {
-		if err := netlink.QdiscDel(clsact); err != nil && !nl.Absent(err) {
-			return fmt.Errorf("device %s: delete clsact: %w", a.Name, err)
-		}
-		return nil
-	}
-	if err := netlink.QdiscAdd(clsact); errors.Is(err, unix.ENODEV) {
+	if err := netlink.QdiscAdd(nl.Clsact(d)); errors.Is(err, unix.ENODEV) {
 		return nil // its task has just ended
 	} else if err != nil && !nl.Exists(err) {
 		return fmt.Errorf("device %s: add clsact: %w", a.Name, err)

@@ -126,6 +126,12 @@ func (w world) reconcile(d *Dataplane) {
 	}
 }
 
+// filters lists those of all devices of a namespace.
+func (w world) filters(ns string) string {
+	w.Helper()
+	return w.sh(`for d in $(ip netns exec @%[1]s ls /sys/class/net); do for side in ingress egress; do tc -n @%[1]s filter show dev $d $side; done; done`, ns)
+}
+
 // count returns the packets of a counter.
 func (w world) count(net, name string) int {
 	w.Helper()
@@ -363,7 +369,7 @@ func TestRepairs(t *testing.T) {
 	w.send(client, server, 1<<20)
 	w.fast = false
 	w.reconcile(New(Config{}))
-	if out := w.sh(`tc -n @net1 qdisc; tc -n @net2 qdisc`); strings.Contains(out, "clsact") {
+	if out := w.filters("net1") + w.filters("net2"); out != "" {
 		t.Errorf("what is left without the fast path: %s", out)
 	}
 	w.send(client, server, 1<<20) // the connection goes on

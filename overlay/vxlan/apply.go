@@ -225,6 +225,14 @@ func (s *space) mend(l netlink.Link, mtu int, mac string) error {
 	return nil
 }
 
+// prepareFastPath gives a device its clsact qdisc before it comes up. A device that is up drops
+// packets while it gets one.
+func (d *Dataplane) prepareFastPath(s *space, l netlink.Link) {
+	if d.cfg.FastPath && l.Attrs().Flags&net.FlagUp == 0 {
+		_ = s.h.QdiscAdd(nl.Clsact(l)) // if it is missing, the fast path tries again and reports it
+	}
+}
+
 func attrs(name string, mtu int, mac string) netlink.LinkAttrs {
 	a := netlink.NewLinkAttrs()
 	a.Name, a.MTU = name, mtu
@@ -255,6 +263,7 @@ func (d *Dataplane) putVXLAN(ctx context.Context, o overlay.VXLAN, replace bool)
 			return err
 		}
 	}
+	d.prepareFastPath(ov, l)
 	err = ov.mend(l, o.MTU, o.MAC)
 	if errors.Is(err, unix.EADDRINUSE) {
 		return fmt.Errorf("UDP port %d is in use by another program: stop it, or choose another port for the cluster with --data-path-port: %w", o.Port, err)
@@ -450,6 +459,9 @@ func (d *Dataplane) putPair(p pair, replace bool) error {
 		if err := far.h.LinkSetAlias(other, p.mark); err != nil {
 			return fmt.Errorf("set alias of device %s: %w", p.peer, err)
 		}
+	}
+	if d.prepareFastPath(ov, l); p.dev == overlay.OutDev {
+		d.prepareFastPath(far, other)
 	}
 	if err := far.mend(other, p.mtu, p.peerMAC); err != nil {
 		return err

@@ -63,7 +63,7 @@ type Config struct {
 	// Notices tell what changed since it was read. nil: everything is read in
 	// every Observe.
 	Notices *nl.Notices
-	// FastPath: package fastpath/tc looks after the clsact qdiscs of networks and egress links.
+	// FastPath: devices of networks and egress links get a clsact qdisc, for the filters of package fastpath/tc.
 	FastPath bool
 }
 
