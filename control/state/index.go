@@ -23,6 +23,14 @@ func (s *State) Large(above int) bool { return len(s.nodes) > above && !s.hasOld
 // NodeCount returns the number of nodes.
 func (s *State) NodeCount() int { return len(s.nodes) }
 
+// AppendNodes appends all nodes by ID. It is cheaper than Nodes.
+func (s *State) AppendNodes(to []spec.Node) []spec.Node {
+	for _, n := range s.order {
+		to = append(to, n.Node)
+	}
+	return to
+}
+
 // renew gives a service the version of the command at hand.
 func (s *State) renew(v *service) {
 	v.Version = s.index
@@ -110,10 +118,13 @@ func (s *State) reindex() {
 // count finds out how many tasks a node runs, and on which networks.
 func (s *State) count(n *node) {
 	was := n.networks
-	n.uncounted, n.live, n.networks = false, 0, make(map[string]bool, len(was))
+	n.uncounted, n.live, n.unended, n.networks = false, 0, 0, make(map[string]bool, len(was))
 	for _, t := range n.tasks {
 		if t.Live() {
 			n.live++
+		}
+		if !t.Status.State.Ended() {
+			n.unended++
 		}
 		if t.holds() {
 			for _, a := range t.Attachments {

@@ -107,7 +107,7 @@ func (p *planner) prepare(sv *servicePlan) {
 	if p.total == nil {
 		p.total = make([]int, len(p.nodes))
 		for i, n := range p.nodes {
-			if !n.uncounted && n.Status != spec.NodeDown {
+			if !n.uncounted && (n.Status != spec.NodeDown || n.live == 0) {
 				p.total[i] = n.live
 				continue
 			}
@@ -237,7 +237,13 @@ func (p *planner) pick(sv *servicePlan) (int, string) {
 
 // takes tells whether one more task of a service may go to a node; with nil, any task.
 func (p *planner) takes(sv *servicePlan, i int) bool {
-	return assignable(p.nodes[i]) && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) &&
+	if p.open == nil {
+		p.open = make([]bool, len(p.nodes))
+		for j, n := range p.nodes {
+			p.open[j] = assignable(n)
+		}
+	}
+	return p.open[i] && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) &&
 		p.portTaken(sv, i) == "" && !p.enough(sv, i) && !p.short(sv, i)
 }
 

@@ -19,7 +19,8 @@ type planner struct {
 	next     int64
 	nodes    []*node // by ID
 	idx      map[string]int
-	total    []int // tasks by node; made when first needed
+	total    []int  // tasks by node; made when first needed
+	open     []bool // by node: it takes tasks; made when first needed
 	lost     map[*task]bool
 	room     map[string]*room // by network; made when first needed
 	reserved []reservation    // by node; made when first needed
@@ -70,7 +71,7 @@ func (p *planner) again(at int64) {
 // loseTasks marks what runs on nodes that are down.
 func (p *planner) loseTasks() {
 	for _, n := range p.nodes {
-		if n.Status != spec.NodeDown {
+		if n.Status != spec.NodeDown || n.unended == 0 && !n.uncounted {
 			continue
 		}
 		var ts []*task

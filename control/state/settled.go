@@ -111,6 +111,19 @@ func (s *State) stir(c Command) {
 				s.stirService(v)
 			}
 		}
+	case c.SetNodeStatus != nil && !slices.ContainsFunc(c.SetNodeStatus.Nodes, func(n NodeStatus) bool { return n.Status != spec.NodeDown }):
+		for _, st := range c.SetNodeStatus.Nodes {
+			if n := s.nodes[st.ID]; n != nil {
+				for id := range n.tasks {
+					of(id)
+				}
+			}
+		}
+		for _, v := range s.services {
+			if v.Spec.Global() || v.Update != nil { // these look at nodes that they have no task on
+				s.stirService(v)
+			}
+		}
 	case c.CreateService != nil: // see renew
 	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.SetGossipKeys != nil:
 	case c.UpdateService != nil, c.RemoveService != nil:

@@ -105,7 +105,8 @@ type node struct {
 
 	networks  map[string]bool // on which its tasks have addresses, by ID
 	live      int             // tasks
-	uncounted bool            // these two are out of date
+	unended   int             // tasks
+	uncounted bool            // these three are out of date
 }
 
 // Result of a command. The object is the one made, changed or removed, as it is

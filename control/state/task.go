@@ -405,3 +405,9 @@ func (s *State) Gave(e spec.Endpoint) bool {
 			!slices.ContainsFunc(e.Aliases, func(x string) bool { return !slices.Contains(a.Aliases, x) })
 	})
 }
+
+// Knows reports whether a task runs, and has exactly this status already.
+func (s *State) Knows(task string, st spec.TaskStatus) bool {
+	t := s.tasks[task]
+	return t != nil && st.State == spec.TaskRunning && t.Status == st
+}
