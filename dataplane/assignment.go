@@ -28,7 +28,7 @@ type Assignment struct {
 // Told marks an assignment that the managers have just sent: complete if before is nil, or else
 // as changes to before.
 func (a *Assignment) Told(before *Assignment) {
-	if a.told = &a.Index; before != nil {
+	if a.told = new(a.Index); before != nil {
 		a.told = before.told
 	}
 }

@@ -140,10 +140,16 @@ func New(cfg Config) *Dataplane {
 	options := func(i int) reconcile.Options {
 		return reconcile.Options{Period: cfg.Poll, Log: cfg.Log, OnPass: func(p reconcile.Pass) { d.passed(i, p) }}
 	}
-	d.Overlay = newLoop(part[overlay.State]{"overlay", new(overlay.Memo).Desired, overlay.Reads, d.readsWires}, overlay.NewTarget(cfg.Overlay), options(0))
+	var memo overlay.Memo
+	d.Overlay = newLoop(part[overlay.State]{"overlay", memo.Desired, overlay.Reads, d.readsWires}, overlay.NewTarget(cfg.Overlay), options(0))
 	d.VIP = newLoop(part[vip.State]{"vip", vip.Desired, vip.Reads, d.readsVIPs}, vip.Target{Dataplane: cfg.VIP}, options(1))
 	d.Ingress = newLoop(part[ingress.State]{"ingress", ingress.Desired, 0, d.readsPorts}, ingress.Target{Dataplane: cfg.Ingress}, options(2))
-	d.VIP.update = vip.State.Update
+	d.Overlay.update = func(_ overlay.State, v *spec.View, c spec.Change, on map[string]bool) overlay.State {
+		return memo.Update(v, c, on)
+	}
+	d.VIP.update = func(was vip.State, v *spec.View, _ spec.Change, on map[string]bool) vip.State {
+		return was.Update(v, on)
+	}
 	d.planes = []Plane{d.Overlay, d.VIP}
 	if cfg.Ingress != nil {
 		d.planes = append(d.planes, d.Ingress)

@@ -36,7 +36,7 @@ type Loop[S any] struct {
 	part[S]
 	seen atomic.Pointer[S]
 	// update is desired for a View that differs on some networks only; nil: the package has none.
-	update func(was S, v *spec.View, networks map[string]bool) S
+	update func(was S, v *spec.View, changed spec.Change, networks map[string]bool) S
 	made   S
 	madeOf *spec.View
 }
@@ -63,8 +63,8 @@ func (l *Loop[S]) want(v *spec.View, changed spec.Change) (set func() uint64) {
 		return l.Keep
 	}
 	var s S
-	if l.update != nil && l.madeOf != nil && !changed.In(spec.ChangedSelf|spec.ChangedPeers) {
-		s = l.update(l.made, v, v.ChangedOn(l.madeOf))
+	if l.update != nil && l.madeOf != nil && !changed.In(spec.ChangedSelf) {
+		s = l.update(l.made, v, changed, v.ChangedOn(l.madeOf))
 	} else {
 		s = l.desired(v)
 	}

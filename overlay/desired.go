@@ -27,36 +27,6 @@ const Reads = spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks | spec
 // nothing, and for nothing to be removed.
 func Desired(v *spec.View) State { return new(Memo).Desired(v) }
 
-// Desired returns the same as the function Desired.
-func (m *Memo) Desired(v *spec.View) State {
-	s := State{Overhead: spec.VXLANOverhead(v.Underlay.Addr), UnderlayMTU: v.Underlay.MTU, Owners: map[string]objects.Owner{}, PortOwners: map[string]objects.Owner{}}
-	self, ok := v.Peer(v.Self)
-	if !ok || self.Number < 1 || self.Number > spec.MaxNodes || !v.Underlay.Addr.IsValid() {
-		return s
-	}
-	s.Complete = v.Complete
-	s.Set = objects.Sized[Object](m.objects)
-	s.Owners[""] = objects.Owner{Kind: objects.Node}
-	if len(v.Networks) > 0 {
-		s.Add(Underlay{v.Underlay.Addr})
-	}
-	s.encryption(v, self)
-	nets := map[string]*network{}
-	for _, n := range v.Networks {
-		nets[n.ID] = s.network(v, self, n)
-	}
-	s.path(v, self)
-	for _, b := range v.Sandboxes {
-		s.sandbox(b, nets, v.Level)
-	}
-	for _, n := range v.Networks {
-		s.remotes(v, nets[n.ID])
-	}
-	s.members(v, m)
-	m.objects = s.Len()
-	return s
-}
-
 // members lets in what comes from nodes of the cluster. While the View is not
 // complete some of them may be missing in it, and what was let in stays.
 func (s *State) members(v *spec.View, m *Memo) {

@@ -1,21 +1,89 @@
 package overlay
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Memo keeps what Desired would otherwise derive from all nodes of the cluster for each View. The
-// zero Memo is ready.
+// Memo keeps the parts of the last State, so that a change on another node costs only the routes of
+// its networks. The zero Memo is ready.
 type Memo struct {
-	objects int // of the last State
+	self    spec.Peer
+	nets    map[string]*network            // by ID; nil: nothing is kept
+	local   State                          // networks and tasks of this node
+	remotes map[string]objects.Set[Object] // by network
+	peers   objects.Set[Object]            // what is for nodes, on whichever network
+	last    State
 
 	listed, sorted []netip.AddrPort // View.Agents
 	others         []netip.AddrPort // agents of Peers that aren't listed
 	v4             bool
 	text           string
+}
+
+// Desired returns the same as the function Desired.
+func (m *Memo) Desired(v *spec.View) State { return m.Update(v, spec.ChangedAll, nil) }
+
+// Update returns Desired of a View that differs from the last one in some parts, and on some
+// networks (see spec.View.ChangedOn).
+func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]bool) State {
+	s := State{Overhead: spec.VXLANOverhead(v.Underlay.Addr), UnderlayMTU: v.Underlay.MTU, Owners: map[string]objects.Owner{}, PortOwners: map[string]objects.Owner{}}
+	self, ok := v.Peer(v.Self)
+	if !ok || self.Number < 1 || self.Number > spec.MaxNodes || !v.Underlay.Addr.IsValid() {
+		m.nets = nil
+		return s
+	}
+	s.Complete = v.Complete
+	s.Owners[""] = objects.Owner{Kind: objects.Node}
+	if len(v.Networks) > 0 {
+		s.Add(Underlay{v.Underlay.Addr})
+	}
+	s.encryption(v, self)
+	s.path(v, self)
+	s.members(v, m)
+
+	anew := m.nets == nil || self != m.self || changed.In(spec.ChangedSelf|spec.ChangedNetworks|spec.ChangedServices|spec.ChangedSandboxes)
+	before := m.nets
+	if anew {
+		m.makeLocal(v, self, s)
+	}
+	same := !anew && s.Set.Alike(m.peers)
+	remotes := make(map[string]objects.Set[Object], len(m.nets))
+	for id, n := range m.nets {
+		r := State{Set: m.remotes[id]}
+		if was := before[id]; was == nil || networks[id] || changed.In(spec.ChangedSelf) || anew && !maps.Equal(was.taken, n.taken) {
+			r.Set = objects.Sized[Object](r.Len())
+			r.remotes(v, n)
+			same = same && r.Set.Alike(m.remotes[id])
+		}
+		remotes[id] = r.Set
+	}
+	if same {
+		return m.last
+	}
+	m.peers, m.remotes, m.last = s.Set, remotes, m.local.Clone()
+	m.last.AddAll(m.peers)
+	for _, r := range remotes {
+		m.last.AddAll(r)
+	}
+	return m.last
+}
+
+// makeLocal derives the objects that don't depend on other nodes. It takes all but the objects from s.
+func (m *Memo) makeLocal(v *spec.View, self spec.Peer, s State) {
+	s.Set = objects.Sized[Object](m.last.Len())
+	m.self, m.nets = self, map[string]*network{}
+	for _, n := range v.Networks {
+		m.nets[n.ID] = s.network(v, self, n)
+	}
+	for _, b := range v.Sandboxes {
+		s.sandbox(b, m.nets, v.Level)
+	}
+	m.local = s
 }
 
 // agents returns Members.Agents: those that the View lists, and those of its peers.

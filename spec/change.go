@@ -70,7 +70,7 @@ func (v *View) Changes(was *View) Change {
 }
 
 // ChangedOn returns the IDs of the networks on which two Views differ: in the network itself, its
-// services or its endpoints. It has the same condition as Changes.
+// services, its endpoints or their nodes. It has the same condition as Changes.
 func (v *View) ChangedOn(was *View) map[string]bool {
 	networks, services := map[string]bool{}, map[string]bool{}
 	differing(v.Networks, was.Networks, func(a, b *Network) int { return strings.Compare(a.ID, b.ID) },
@@ -82,13 +82,28 @@ func (v *View) ChangedOn(was *View) map[string]bool {
 				networks[a.Network] = true
 			}
 		})
-	differing(v.Endpoints, was.Endpoints, func(a, b *Endpoint) int {
-		return cmp.Or(strings.Compare(a.Task, b.Task), strings.Compare(a.Network, b.Network))
-	},
-		func(a, b *Endpoint) bool { return a.State == b.State && a.equalButState(b) }, func(e *Endpoint) { networks[e.Network] = true })
-	for i := range v.Endpoints { // one may be on a network that its service has left
-		if e := &v.Endpoints[i]; services[e.Service] {
-			networks[e.Network] = true
+	nodes := map[string]bool{}
+	differing(v.Peers, was.Peers, func(a, b *Peer) int { return strings.Compare(a.ID, b.ID) },
+		func(a, b *Peer) bool { return *a == *b }, func(p *Peer) { nodes[p.ID] = true })
+	for _, lists := range [][2][]Endpoint{{v.Endpoints, was.Endpoints}, {v.Away, was.Away}} {
+		differing(lists[0], lists[1], func(a, b *Endpoint) int {
+			return cmp.Or(strings.Compare(a.Task, b.Task), strings.Compare(a.Network, b.Network))
+		},
+			func(a, b *Endpoint) bool { return a.State == b.State && a.equalButState(b) }, func(e *Endpoint) { networks[e.Network] = true })
+		for i := range lists[0] { // one may be on a network that its service has left
+			if e := &lists[0][i]; services[e.Service] || nodes[e.Node] {
+				networks[e.Network] = true
+			}
+		}
+	}
+	for i := range v.Services { // clients of a published port enter by any node
+		if id := v.Services[i].Ingress; id != "" && len(nodes) > 0 {
+			networks[id] = true
+		}
+	}
+	if nodes[v.Self] || !slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) {
+		for _, n := range v.Networks {
+			networks[n.ID] = true
 		}
 	}
 	return networks

@@ -50,6 +50,14 @@ func (s *Set[O]) Add(o O) {
 	s.by[o.Key()] = o
 }
 
+// AddAll adds the objects of another Set.
+func (s *Set[O]) AddAll(o Set[O]) {
+	if s.by == nil {
+		s.by = map[any]O{}
+	}
+	maps.Copy(s.by, o.by)
+}
+
 // Remove removes an object.
 func (s *Set[O]) Remove(key any) { delete(s.by, key) }
 
@@ -84,7 +92,7 @@ func (s Set[O]) Same(o Set[O]) bool {
 
 // Alike reports whether two Sets have equal objects.
 func (s Set[O]) Alike(o Set[O]) bool {
-	return maps.EqualFunc(s.by, o.by, func(a, b O) bool { return any(a) == any(b) })
+	return s.Same(o) || maps.EqualFunc(s.by, o.by, func(a, b O) bool { return any(a) == any(b) })
 }
 
 // Order returns the sort key of an object. Objects of a higher rank need those of a lower one;
