@@ -682,7 +682,7 @@ func encodable(ep spec.Endpoint) error {
 			return fmt.Errorf("endpoint %s: an alias is %d bytes long: at most %d are allowed", ep.Key(), len(a), maxString)
 		}
 	}
-	if n := len(appendContent(nil, ep, false)); n > maxContent {
+	if n := len(appendContent(make([]byte, 0, 256), ep, false)); n > maxContent {
 		return fmt.Errorf("endpoint %s: its encoding has %d bytes: at most %d are allowed", ep.Key(), n, maxContent)
 	}
 	if ep.State < spec.EndpointStarting || int(ep.State) >= spec.EndpointStates {

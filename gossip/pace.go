@@ -8,6 +8,9 @@ import (
 // paceMost bounds how many times longer than Tuning.PingInterval a round may take.
 const paceMost = 16
 
+// roundMost bounds a round for long intervals.
+const roundMost = 4 * time.Second
+
 // pace slows a node's pings and retries down while most answers come late. Otherwise an overloaded
 // node, or network, would suspect everybody, and the pings that follow would keep it overloaded.
 // Nodes that never answer don't slow it down.
@@ -36,5 +39,5 @@ func (p *pace) endRound() {
 func (p *pace) round(usual time.Duration) time.Duration {
 	sorted := p.delays
 	slices.Sort(sorted[:])
-	return min(max(usual, 4*sorted[len(sorted)/2]), paceMost*usual)
+	return max(usual, min(4*sorted[len(sorted)/2], paceMost*usual, roundMost))
 }

@@ -159,6 +159,9 @@ func (g *Gossip) setPartners(d *directory) {
 		m.addr, m.up, m.holding = d.nodes[id].at(), m.up || m.holding, false
 		if p.down != down {
 			p.down, p.doubted, p.recall = down, true, backoff{}
+			if down && m.up {
+				m.fails = max(m.fails, 1) // as for a hint
+			}
 		}
 		if !slices.Equal(p.networks, networks) {
 			p.networks = networks

@@ -167,6 +167,38 @@ func TestHeardWaitsForANewNetwork(t *testing.T) {
 	})
 }
 
+// TestLargeShareNeedsNoRound: new partners exchange their shares at once, whichever hears of the
+// other first.
+func TestLargeShareNeedsNoRound(t *testing.T) {
+	for _, old := range []int{1, 2} {
+		inScopedCluster(t, 2, map[string][]int{"a": {old}}, func(t *testing.T, c *scopedCluster) {
+			c.fill(old, 50)
+			time.Sleep(time.Second)
+			c.hosts["a"] = []int{1, 2}
+			c.tellAll(50 * time.Millisecond)
+			if wrong := c.wrong(true); wrong != "" {
+				t.Errorf("with the tasks on node %d: %s", old, wrong)
+			}
+		})
+	}
+}
+
+// TestDownPartnerIsNotAwaited: what the managers say speeds a verdict up, but doesn't replace it.
+func TestDownPartnerIsNotAwaited(t *testing.T) {
+	inScopedCluster(t, 3, map[string][]int{"a": {1, 2, 3}}, func(t *testing.T, c *scopedCluster) {
+		c.kill(3)
+		d := c.directoryOf(1)
+		d.Scope.Down = map[string]bool{nodeID(2): true, nodeID(3): true}
+		c.node(1).SetDirectory(d)
+		c.fill(1, 2)
+		began := time.Now()
+		if missing := c.barrier(1); len(missing) > 0 || time.Since(began) > 600*time.Millisecond {
+			t.Errorf("the barrier took %v, and misses %v", time.Since(began), missing)
+		}
+		c.within(5*time.Second, "only the silent node is dead")
+	})
+}
+
 func TestPartnersFindTheDead(t *testing.T) {
 	var hosts []int
 	for i := 1; i <= 24; i++ {

@@ -127,7 +127,21 @@ func (g *Gossip) sendShare(id string) {
 	msg := (&message{header: g.header(msgShare), deltas: []*delta{d}}).encode()
 	if listens || len(msg) <= g.maxUDP {
 		g.send(id, addr, msg)
+	} else {
+		g.sendAll(g.knock(id, p))
 	}
+}
+
+// knock returns a ping for a new partner, whose answer invites a large share. The partner's tasks
+// would otherwise wait for the next round.
+func (g *Gossip) knock(id string, p *partner) []outgoing {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.partners[id] != p || g.members[id] == nil || p.asked {
+		return nil
+	}
+	p.asked, p.askedAt = true, time.Now()
+	return []outgoing{g.pingOf(id, p)}
 }
 
 func (g *Gossip) onShare(msg *message) {

@@ -22,7 +22,7 @@ type partnerWait struct {
 // first one that isn't. Under mu.
 func (w *partnerWait) settle(g *Gossip, all bool) {
 	for id, seq := range w.left {
-		if p, m := g.partners[id], g.members[id]; p == nil || m == nil || !m.reachable() || w.done(p, seq) {
+		if p, m := g.partners[id], g.members[id]; p == nil || m == nil || !m.reachable() || p.down && m.suspect || w.done(p, seq) {
 			delete(w.left, id)
 		} else if !all {
 			return

@@ -168,7 +168,7 @@ func (g *Gossip) missed(scope *Scope, id string, m *member) []outgoing {
 	if m.fails >= deadAfter-g.tune.LookMisses-1 { // in time to know whether only its agent is away
 		g.look(id, m)
 	}
-	if m.fails >= deadAfter || m.fails > g.tune.AccuseAfter && scope.Down[id] {
+	if m.fails >= deadAfter || m.fails > g.tune.SuspectAfter && scope.Down[id] {
 		m.up, m.since = false, time.Now()
 		if g.orphan(id, m); !m.orphaned {
 			g.log.Warn("node is dead", "node", id)
