@@ -37,6 +37,7 @@ type assignmentEncoder struct {
 
 type encodedNode struct {
 	version uint64
+	brief   bool
 	text    []byte
 }
 
@@ -53,16 +54,24 @@ func (e *assignmentEncoder) encode(a *assignment, id *identity) ([]byte, error) 
 		e.nodes = map[string]encodedNode{}
 	}
 	e.of = a
-	parts := [][]byte{b[:len(b)-len("]}")]}
+	parts := append(make([][]byte, 0, len(a.Nodes)+2), b[:len(b)-len("]}")])
+	partners := a.Partners(id.NodeID)
 	for i := range a.Nodes {
 		n := &a.Nodes[i]
+		brief := n.Role == spec.RoleWorker
+		if len(partners) > 0 && partners[0] == n {
+			brief, partners = false, partners[1:]
+		}
 		known, ok := e.nodes[n.ID]
-		if !ok || known.version != n.Version {
+		if !ok || known.version != n.Version || known.brief != brief {
+			if brief {
+				n = briefly(n)
+			}
 			text, err := json.Marshal(n)
 			if err != nil {
 				return nil, err
 			}
-			known = encodedNode{n.Version, append([]byte(","), text...)}
+			known = encodedNode{n.Version, brief, append([]byte(","), text...)}
 			e.nodes[n.ID] = known
 		}
 		if i == 0 {
@@ -71,6 +80,12 @@ func (e *assignmentEncoder) encode(a *assignment, id *identity) ([]byte, error) 
 		parts = append(parts, known.text)
 	}
 	return compactSum.add(slices.Concat(append(parts, []byte("]}"))...)), nil
+}
+
+// briefly returns what an agent needs of a worker that is no partner, until a manager responds.
+func briefly(n *spec.Node) *spec.Node {
+	return &spec.Node{ID: n.ID, Name: n.Name, Number: n.Number, Role: n.Role, Availability: n.Availability, Status: n.Status, Version: n.Version, Level: n.Level,
+		Addr: n.Addr, ListenAddr: n.ListenAddr, ControlPort: n.ControlPort, GossipPort: n.GossipPort, Labels: n.Labels, EngineLabels: n.EngineLabels}
 }
 
 // decodeAssignment reads what an assignmentEncoder wrote for this node, or a version

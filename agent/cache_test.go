@@ -141,3 +141,35 @@ func TestSavedNodesFollowChanges(t *testing.T) {
 		}
 	}
 }
+
+// TestSavedKeysOfPartners: an agent that starts without a manager needs the keys of its partners and
+// of the managers.
+func TestSavedKeysOfPartners(t *testing.T) {
+	var e assignmentEncoder
+	var before *assignment
+	for partner, want := range map[string]string{"c": "abc", "d": "abd"} {
+		a := &assignment{}
+		a.Index, a.Large, a.Hosts = 1, true, map[string][]string{"net": {"b", partner}}
+		for _, id := range []string{"a", "b", "c", "d"} {
+			a.Nodes = append(a.Nodes, spec.Node{ID: id, Role: spec.RoleWorker, PublicKey: []byte(id)})
+		}
+		a.Nodes[0].Role = spec.RoleManager
+		a.Told(before.plane())
+		before = a
+		b, err := e.encode(a, &identity{NodeID: "b"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := decodeAssignment(b, "", "b")
+		if err != nil {
+			t.Fatal(err)
+		}
+		keys := ""
+		for _, n := range got.Nodes {
+			keys += string(n.PublicKey)
+		}
+		if len(got.Nodes) != 4 || keys != want {
+			t.Errorf("with partner %s: %d nodes and the keys %q, want 4 and %q", partner, len(got.Nodes), keys, want)
+		}
+	}
+}
