@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -42,10 +44,10 @@ func (m *member) assignLoop() {
 // leader of 1,000 nodes would have to send a million.
 func (m *member) followAssignments(resume bool) error {
 	req := &shoalv1.AssignmentsRequest{Node: m.ident.NodeID, Deltas: true}
-	var nodes []spec.Node
+	var had *assignment
 	m.mu.Lock()
 	if resume && m.fresh {
-		req.NodesSince, nodes = m.assigned.Index, m.assigned.Nodes
+		req.NodesSince, had = m.assigned.Index, m.assigned
 	}
 	m.mu.Unlock()
 	ctx, cancel := context.WithCancel(m.ctx)
@@ -61,10 +63,11 @@ func (m *member) followAssignments(resume bool) error {
 	first := true
 	var a *assignment // as this stream told it
 	for stream.Receive() {
-		silent.Reset(m.patience(streamSilence))
 		m.answer()
 		msg := stream.Msg()
+		silent.Reset(streamSilence * control.StreamPace(msg.Large || msg.Unchanged && m.large()))
 		if first {
+			m.endWithLeader(ctx, cancel)
 			// Another leader may not have what the last one was told.
 			m.mu.Lock()
 			m.acked = map[string]spec.TaskStatus{}
@@ -78,15 +81,38 @@ func (m *member) followAssignments(resume bool) error {
 		if a, err = toAssignment(msg, a); err != nil {
 			return err
 		}
-		if msg.NodesSum != nil {
-			if a.Nodes = state.Merge(nodes, a.Nodes, nil, func(n spec.Node) string { return n.ID }); state.NodesSum(a.Nodes) != *msg.NodesSum {
-				return errOtherNodes
-			}
+		if msg.NodesSum != nil && !a.resume(had, *msg.NodesSum) {
+			return errOtherNodes
 		}
-		nodes = nil
+		had = nil
 		m.assign(a)
 	}
 	return stream.Err()
+}
+
+// resume completes the first assignment of a stream with the nodes of the one before, and reports
+// whether their sum is the leader's.
+func (a *assignment) resume(had *assignment, sum uint64) bool {
+	if had == nil {
+		return false
+	}
+	a.Nodes = state.Merge(had.Nodes, a.Nodes, nil, func(n spec.Node) string { return n.ID })
+	if reflect.DeepEqual(a.Networks, had.Networks) && reflect.DeepEqual(a.Services, had.Services) {
+		a.Told(&had.Assignment) // what was derived from them stays
+	}
+	return state.NodesSum(a.Nodes) == sum
+}
+
+// endWithLeader ends a stream when other calls have found a new leader. The old one may hang.
+func (m *member) endWithLeader(ctx context.Context, end context.CancelFunc) {
+	replaced := m.fwd.Replaced()
+	m.wg.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-replaced:
+			end()
+		}
+	})
 }
 
 // toAssignment is what a message says: all of an assignment, or what changed since the
@@ -117,6 +143,7 @@ func toAssignment(msg *shoalv1.AssignmentsResponse, before *assignment) (*assign
 		}
 		a.Services = append(a.Services, v)
 	}
+	a.Nodes = slices.Grow(a.Nodes, len(msg.Nodes))
 	for _, n := range msg.Nodes {
 		v, err := api.ToNode(n)
 		if err != nil {

@@ -342,7 +342,7 @@ func (c *claims) wrongs() map[string]int {
 func (m *member) claimLoop() {
 	t := time.NewTicker(claimAgain)
 	defer t.Stop()
-	failed := false
+	failed, disputed := false, false
 	for ticks := rand.N(claimRest); ; {
 		old := false
 		select {
@@ -351,7 +351,10 @@ func (m *member) claimLoop() {
 		case <-m.claims.wake:
 		case <-t.C:
 			ticks++
-			old = !m.large() || ticks%claimRest == 0 || m.claims.disputed()
+			disputed = disputed && m.claims.disputed()
+			if old = !m.large() || ticks%claimRest == 0 || disputed; !old {
+				continue
+			}
 		}
 		keys, eps := m.claims.take(old)
 		if len(keys) == 0 {
@@ -362,7 +365,7 @@ func (m *member) claimLoop() {
 		if err != nil && !failed && m.large() {
 			m.claims.rested(asked)
 		}
-		failed = err != nil
+		failed, disputed = err != nil, disputed || len(no) > 0
 		if m.ctx.Err() != nil {
 			return
 		}

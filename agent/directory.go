@@ -92,7 +92,7 @@ func (m *member) large() bool {
 }
 
 // patience returns how long to wait for the leader. A large cluster waits longer: if its nodes all
-// gave up on a slow leader and connected again, they would keep it slow. The connection's own pings
+// gave up on a slow leader and connected again, they would keep it slow. The connection's keepalives
 // find a leader that is gone.
 func (m *member) patience(usual time.Duration) time.Duration {
 	if m.large() {

@@ -128,7 +128,7 @@ func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.L
 		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), saveWake: make(chan struct{}, 1), paths: newPaths(), claims: newClaims(ident.NodeID, log), acked: map[string]spec.TaskStatus{}}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
-	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Log: log})
+	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: m.patience, Log: log})
 	m.byID = m.peer.NodesBy(m.controlAddr)
 	m.kept.log = log
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Policy: cfg.Policy,
@@ -444,7 +444,7 @@ const aloneAfter = 5 * time.Second
 func (m *member) alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if t.Service == "" || m.assigned == nil || time.Since(m.answered) < aloneAfter || m.acked[t.ID].State.Ended() {
+	if t.Service == "" || m.assigned == nil || time.Since(m.answered) < aloneAfter+m.assigned.reportEvery()-reportInterval || m.acked[t.ID].State.Ended() {
 		return 0, false
 	}
 	i := slices.IndexFunc(m.assigned.Services, func(s spec.Service) bool { return s.ID == t.Service })
@@ -538,6 +538,14 @@ func (m *member) runtimeLoop() {
 
 // ---- reports ----
 
+// reportEvery returns the time between reports without news.
+func (a *assignment) reportEvery() time.Duration {
+	if a != nil && a.Large {
+		return reportInterval * control.ReportPace(len(a.Nodes))
+	}
+	return reportInterval
+}
+
 func (m *member) reportLoop() {
 	ticker := time.NewTicker(reportInterval)
 	defer ticker.Stop()
@@ -548,21 +556,22 @@ func (m *member) reportLoop() {
 		case <-m.reportWake:
 		case <-ticker.C:
 		}
-		large := m.large()
-		if large && !sleep.Behind(m.ctx, reportInterval/2) {
+		if m.large() && !sleep.Behind(m.ctx, reportInterval/2) {
 			return
 		}
 		select {
 		case <-m.reportWake: // this report has it
 		default:
 		}
-		ticker.Reset(reportInterval * control.Pace(large))
+		m.mu.Lock()
+		ticker.Reset(m.assigned.reportEvery())
+		m.mu.Unlock()
 		if err := m.report(); err != nil && m.ctx.Err() == nil {
 			m.log.Debug("report failed", "error", err)
 			if removed(err) {
 				m.evicted(err.Error())
 			}
-			sleep.For(m.ctx, 100*time.Millisecond)
+			sleep.For(m.ctx, m.patience(100*time.Millisecond))
 			wake(m.reportWake)
 		}
 	}

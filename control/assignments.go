@@ -55,10 +55,11 @@ func (s *service) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 			if err := stream.Send(msg); err != nil {
 				return err
 			}
-			alive.Reset(s.m.cfg.Tuning.Alive * Pace(a.large))
+			alive.Reset(s.m.cfg.Tuning.Alive * StreamPace(a.large))
 		}
-		if silent = false; a.patient {
-			listed = nil
+		var listDue <-chan time.Time
+		if silent = false; !a.listAt.IsZero() {
+			listed, listDue = nil, time.After(time.Until(a.listAt))
 		}
 		select {
 		case <-ctx.Done():
@@ -67,18 +68,11 @@ func (s *service) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 			return errNotLeader()
 		case <-changed:
 		case <-listed:
+		case <-listDue:
 		case <-alive.C:
 			silent = true
 		}
 	}
-}
-
-// Pace returns by what the time between signs of life of nodes and leader is multiplied.
-func Pace(large bool) time.Duration {
-	if large {
-		return 2
-	}
-	return 1
 }
 
 // due reports whether the node is to get a message now.

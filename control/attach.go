@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"golang.org/x/time/rate"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -67,20 +66,7 @@ func (s *service) ChangeAttached(ctx context.Context, req *connect.Request[shoal
 // spendAttaching takes one change from a node's budget, and waits until there is one. The budget
 // is apart from that of reports, which must not wait for containers.
 func (m *Manager) spendAttaching(ctx context.Context, node string) error {
-	a := &m.attaching
-	a.mu.Lock()
-	if a.budgets == nil {
-		a.budgets = map[string]*rate.Limiter{}
-	}
-	l := a.budgets[node]
-	if l == nil {
-		l = rate.NewLimiter(attachRate, attachBurst)
-		a.budgets[node] = l
-	}
-	a.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, reportWait)
-	defer cancel()
-	if err := l.Wait(ctx); err != nil {
+	if !m.attaching.budgets.take(ctx, node, attachRate, attachBurst) {
 		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("this node changes more than %d containers a second: try again in a moment", attachRate))
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"golang.org/x/time/rate"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -40,7 +39,7 @@ func aboutAttached(path string) bool {
 type attaching struct {
 	mu      sync.Mutex
 	offered map[netip.Prefix]netip.Addr // the last address, by subnet
-	budgets map[string]*rate.Limiter    // by node
+	budgets budgets
 }
 
 // readUntil calls look after each change of the state, until it returns true or the time is over.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -24,22 +25,38 @@ const (
 	reportWait  = 5 * time.Second // that what is over it is held up, before it is refused
 )
 
+// budgets limit how fast each node may change something. The zero value is ready.
+type budgets struct {
+	mu sync.Mutex
+	of map[string]*rate.Limiter // by node
+}
+
+// take waits for one change of a node's budget, and reports whether it came in time.
+func (b *budgets) take(ctx context.Context, node string, perSecond rate.Limit, burst int) bool {
+	b.mu.Lock()
+	if b.of == nil {
+		b.of = map[string]*rate.Limiter{}
+	}
+	l := b.of[node]
+	if l == nil {
+		l = rate.NewLimiter(perSecond, burst)
+		b.of[node] = l
+	}
+	b.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	return l.Wait(ctx) == nil
+}
+
 // spend takes one change from a node's budget, and waits until there is one.
 func (m *Manager) spend(ctx context.Context, node string) error {
 	m.mu.Lock()
-	if m.reports == nil {
-		m.mu.Unlock()
+	reports := m.reports
+	m.mu.Unlock()
+	if reports == nil {
 		return errNotLeader()
 	}
-	l := m.reports[node]
-	if l == nil {
-		l = rate.NewLimiter(reportRate, reportBurst)
-		m.reports[node] = l
-	}
-	m.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, reportWait)
-	defer cancel()
-	if err := l.Wait(ctx); err != nil {
+	if !reports.take(ctx, node, reportRate, reportBurst) {
 		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("node %s reports more than %d changes a second: rate limit exceeded", node, reportRate))
 	}
 	return nil
@@ -76,9 +93,9 @@ func bound(r *shoalv1.ReportRequest) {
 }
 
 // ownTasks takes what is not of the node's own tasks out of what it says. The state would
-// drop it; the log would keep it.
+// drop it; the log would keep it. The same goes for what every node repeats to a new leader.
 func (m *Manager) ownTasks(c *state.ReportTasks) {
 	m.fsm.read(func(st *state.State) {
-		maps.DeleteFunc(c.Tasks, func(id string, _ spec.TaskStatus) bool { return !st.RunsOn(id, c.Node) })
+		maps.DeleteFunc(c.Tasks, func(id string, status spec.TaskStatus) bool { return !st.RunsOn(id, c.Node) || st.Knows(id, status) })
 	})
 }

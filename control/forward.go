@@ -46,7 +46,10 @@ type ForwarderConfig struct {
 	Managers func() []string
 	// Wait is for how long a call waits for a leader to be found. 0: 10 s.
 	Wait time.Duration
-	Log  *slog.Logger
+	// Patience returns how long to wait for a manager, or before the next try, instead of the usual
+	// time. nil: the usual time.
+	Patience func(usual time.Duration) time.Duration
+	Log      *slog.Logger
 }
 
 // Forwarder serves the Control service on any node: it answers where the leader
@@ -58,15 +61,18 @@ type ForwarderConfig struct {
 type Forwarder struct {
 	cfg       ForwarderConfig
 	client    *http.Client
+	patient   *http.Client           // in its place on a worker
 	search    singleflight.Group     // for the leader
 	refusal   atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
 	removed   atomic.Bool            // a manager said last that this node is no longer in the cluster
 	attaching chan struct{}          // one element for each call about attached containers in progress
 
-	mu      sync.Mutex
-	manager *Manager
-	handler http.Handler
-	leader  string // last known, HOST:PORT
+	mu       sync.Mutex
+	manager  *Manager
+	handler  http.Handler
+	leader   string // last known, HOST:PORT
+	found    string // by the last search; leader may be forgotten since
+	replaced bell   // rings when found changes
 }
 
 // NewForwarder makes a Forwarder for a node that is no manager yet.
@@ -77,7 +83,7 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), attaching: make(chan struct{}, maxAttachCalls)}
+	return &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(bell), attaching: make(chan struct{}, maxAttachCalls)}
 }
 
 // SetManager tells that this node is a manager now, or (nil) no longer.
@@ -195,7 +201,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if time.Since(start) > f.cfg.Wait {
 			break
 		}
-		sleep.For(r.Context(), leaderRetry)
+		sleep.For(r.Context(), f.patience(leaderRetry))
 	}
 	if open != nil && !repeatable(r.URL.Path) {
 		_ = connect.NewErrorWriter().Write(w, r, errLeftOpen(open))
@@ -220,6 +226,29 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (f *Forwarder) worker() bool {
 	info, ok := f.cfg.Peer.Credentials().Info()
 	return ok && info.Role == spec.RoleWorker
+}
+
+// do sends a request to a manager.
+func (f *Forwarder) do(r *http.Request) (*http.Response, error) {
+	if f.worker() {
+		return f.patient.Do(r)
+	}
+	return f.client.Do(r)
+}
+
+// patience applies ForwarderConfig.Patience on workers. Managers are few, and users wait for them.
+func (f *Forwarder) patience(usual time.Duration) time.Duration {
+	if f.cfg.Patience == nil || !f.worker() {
+		return usual
+	}
+	return f.cfg.Patience(usual)
+}
+
+// Replaced returns a channel that is closed when the managers name another leader than they did last.
+func (f *Forwarder) Replaced() <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.replaced
 }
 
 // answer is an answer's header, or its trailer.
@@ -338,7 +367,7 @@ func (f *Forwarder) findLeader(ctx context.Context, m *Manager) (leader string, 
 func (f *Forwarder) askManagers(ctx context.Context) (leader string, silent []string) {
 	// All at once: the first may be down.
 	managers := f.cfg.Managers()
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.patience(leaderTimeout))
 	defer cancel()
 	type said struct {
 		addr, leader string
@@ -359,7 +388,10 @@ func (f *Forwarder) askManagers(ctx context.Context) (leader string, silent []st
 		if a.leader != "" {
 			f.removed.Store(false)
 			f.mu.Lock()
-			f.leader = a.leader
+			if f.found != a.leader {
+				f.replaced.ring()
+			}
+			f.leader, f.found = a.leader, a.leader
 			f.mu.Unlock()
 			return a.leader, nil
 		}
@@ -405,7 +437,7 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	resp, err := f.client.Do(req)
+	resp, err := f.do(req)
 	if err != nil {
 		f.noteRefusal(err)
 		return "", err
@@ -496,7 +528,7 @@ func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string,
 	if m, _ := f.local(); m != nil && again(r) {
 		answered = whenReplaced(ctx, m, addr, cancel)
 	}
-	resp, err := f.client.Do(req)
+	resp, err := f.do(req)
 	if answered(); err != nil {
 		// A connection that was never made has carried nothing.
 		var handshake *peer.HandshakeError

@@ -73,14 +73,14 @@ func nextKeys(t *state.Trust, nodes []spec.Node, seen map[string]gossipSeen, now
 
 // keepGossipKeys takes the steps that are due.
 func (m *Manager) keepGossipKeys(ctx context.Context) {
+	var nodes []spec.Node
 	for {
 		sleep.For(ctx, gossipInterval)
 		if ctx.Err() != nil {
 			return
 		}
 		var t *state.Trust
-		var nodes []spec.Node
-		m.fsm.read(func(st *state.State) { t, nodes = st.Trust(), st.Nodes() })
+		m.fsm.read(func(st *state.State) { t, nodes = st.Trust(), st.AppendNodes(nodes[:0]) })
 		if t == nil {
 			continue
 		}

@@ -59,10 +59,6 @@ func (m *Manager) schedule(ctx context.Context) {
 // monitorInterval is how often silence is looked at.
 const monitorInterval = 200 * time.Millisecond
 
-// reconnectTime, times the number of nodes, is how much longer the new leader of a large cluster
-// waits for nodes whose machines respond. All of them connect to it at once.
-const reconnectTime = 60 * time.Millisecond
-
 // seen notes a sign of life of a node.
 func (m *Manager) seen(id string) {
 	m.mu.Lock()
@@ -253,6 +249,9 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 	defer t.Stop()
 	var machines machines
 	defer machines.wg.Wait()
+	restraint := restraint{began: since}
+	var nodes []spec.Node
+	var declared time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -260,24 +259,28 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 		case <-m.wakeNodes:
 		case <-t.C:
 		}
-		var nodes []spec.Node
 		var large bool
-		m.fsm.read(func(s *state.State) { nodes, large = s.Nodes(), s.Large(m.cfg.Tuning.LargeAbove) })
+		m.fsm.read(func(s *state.State) { nodes, large = s.AppendNodes(nodes[:0]), s.Large(m.cfg.Tuning.LargeAbove) })
 		m.mu.Lock()
 		seen := silentSince(m.lastSeen, since)
 		since = time.Now()
 		live, tuning := m.cfg.Liveness(), m.cfg.Tuning
 		if large {
-			if grace := tuning.DownRegardless + time.Duration(len(nodes))*reconnectTime; time.Since(m.began) < grace {
-				tuning.DownRegardless = grace
+			tuning.DownAfter += (ReportPace(len(nodes)) - ReportPace(0)) * tuning.Alive
+			silent := func(id string) bool { return since.Sub(seen(id)) > tuning.DownAfter }
+			live = machines.liveness(ctx, nodes, m.cfg.Present, silent)
+			held := restraint.holds(since)
+			tuning.DownRegardless = restraint.limit(nodes, func(id string) bool { return silent(id) && live[id] != spec.PeerDead }, since, tuning.DownRegardless)
+			if !held && restraint.holds(since) {
+				m.log.Warn("many nodes are late with their reports; keeping the tasks of those whose machines respond", "for_at_most", holdMost)
 			}
-			live = machines.liveness(ctx, nodes, m.cfg.Present, func(id string) bool { return time.Since(seen(id)) > m.cfg.Tuning.DownAfter })
 		}
 		changes := judge(nodes, m.cfg.Node.ID, seen, live, m.halting, time.Now(), tuning)
 		m.mu.Unlock()
-		if len(changes) == 0 {
+		if len(changes) == 0 || large && time.Since(declared) < declareEvery {
 			continue
 		}
+		declared = time.Now()
 		for _, c := range changes {
 			m.log.Info("node status", "id", c.ID, "status", c.Status, "message", c.Message)
 		}

@@ -14,7 +14,8 @@ import (
 const (
 	lookInterval = 250 * time.Millisecond // between looks at a machine, and for its answer
 	lookMisses   = 6                      // in a row, until it counts as dead
-	maxLooks     = 256                    // machines that are looked at at a time
+	maxLooks     = 256                    // machines that are looked at at a time, until they respond
+	lookRest     = 6 * time.Second        // at most, between looks at a machine that responds
 )
 
 // machines tells dead nodes from those whose agent is only away. The leader of a large cluster
@@ -27,18 +28,25 @@ type machines struct {
 type look struct {
 	stop   context.CancelFunc
 	misses atomic.Int32
+	there  atomic.Bool // at the last look
 }
 
 // liveness returns the silent nodes whose machines don't respond. It starts and ends the looks,
 // and doesn't wait for them.
 func (ms *machines) liveness(ctx context.Context, nodes []spec.Node, present func(context.Context, netip.AddrPort) bool, silent func(id string) bool) map[string]spec.Liveness {
 	out, kept := map[string]spec.Liveness{}, map[string]*look{}
+	open := 0
 	for i := range nodes {
 		n := &nodes[i]
-		if present == nil || n.Status == spec.NodeDown || !silent(n.ID) || len(kept) == maxLooks {
+		if present == nil || n.Status == spec.NodeDown || !silent(n.ID) {
 			continue
 		}
 		l := ms.looks[n.ID]
+		if l == nil || !l.there.Load() {
+			if open++; open > maxLooks {
+				continue
+			}
+		}
 		if l == nil {
 			l = ms.start(ctx, netip.AddrPortFrom(n.Addr, uint16(n.GossipPort)), present)
 		}
@@ -59,15 +67,17 @@ func (ms *machines) start(ctx context.Context, addr netip.AddrPort, present func
 	l := &look{}
 	ctx, l.stop = context.WithCancel(ctx)
 	ms.wg.Go(func() {
+		rest := lookMisses * lookInterval
 		for wait := time.Duration(0); sleep.For(ctx, wait); {
 			began := time.Now()
 			try, cancel := context.WithTimeout(ctx, lookInterval)
 			there := present(try, addr)
 			cancel()
+			l.there.Store(there)
 			switch wait = lookInterval - time.Since(began); {
 			case there:
 				l.misses.Store(0)
-				wait = lookMisses * lookInterval
+				wait, rest = rest, min(2*rest, lookRest)
 			case wait > -lookInterval/2: // else this process was late
 				l.misses.Add(1)
 			}

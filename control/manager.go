@@ -17,7 +17,6 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
-	"golang.org/x/time/rate"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -122,7 +121,7 @@ type Manager struct {
 	dark       map[string][]string                       // by node: those that do not answer it over VXLAN
 	images     map[string]heldImages                     // by node; nil: this manager does not lead
 	attaching  attaching                                 // has its own lock
-	reports    map[string]*rate.Limiter                  // by node: its budget of reports; nil: it has never led
+	reports    *budgets                                  // nil: it has never led
 	halting    map[string]bool                           // by node: its machine goes down
 	wakeNodes  chan struct{}                             // size 1
 	wakeVoters chan struct{}                             // size 1
@@ -367,7 +366,7 @@ func (m *Manager) lead(ctx context.Context) {
 	m.lastSeen, m.applied, m.faults, m.ready, m.shows = map[string]time.Time{}, map[string]uint64{}, map[string][]*shoalv1.ReportRequest_Fault{}, map[string]bool{}, map[string]string{}
 	m.gossipSeen, m.levels = map[string]gossipSeen{}, map[string]int{}
 	m.dark, m.images = map[string][]string{}, map[string]heldImages{}
-	m.reports, m.halting = map[string]*rate.Limiter{}, nil
+	m.reports, m.halting = &budgets{}, nil
 	m.mu.Unlock()
 	m.log.Info("became leader")
 	defer func() {

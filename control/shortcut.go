@@ -38,7 +38,7 @@ func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 		c.URL.Host, c.Host, c.Body, c.GetBody = host, host, io.NopCloser(bytes.NewReader(body)), nil
 		return c
 	}
-	resp, err := s.f.client.Do(to(leader))
+	resp, err := s.f.do(to(leader))
 	switch {
 	case r.Context().Err() != nil && err != nil && peer.Verb(r.URL.Path) != "Report":
 		return nil, err // the reports find out whether the leader is gone, or only slow

@@ -49,11 +49,13 @@ func (m *Manager) fixVoters() error {
 	}
 	var nodes []spec.Node
 	var level int
-	m.fsm.read(func(s *state.State) { nodes, level = s.Nodes(), s.Level() })
+	m.fsm.read(func(s *state.State) {
+		nodes, level = s.NodesWhere(func(n *spec.Node) bool { return n.Role == spec.RoleManager }), s.Level()
+	})
 	servers := f.Configuration().Servers
 	var errs []error
 	for _, n := range nodes {
-		if n.Role != spec.RoleManager || n.Status == spec.NodeDown {
+		if n.Status == spec.NodeDown {
 			continue
 		}
 		i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == n.ID })
@@ -84,8 +86,7 @@ func (m *Manager) fixVoters() error {
 	}
 	for _, s := range servers {
 		// Its own removal, too: raft steps down once that is committed.
-		i := slices.IndexFunc(nodes, func(n spec.Node) bool { return n.ID == string(s.ID) })
-		if i < 0 || nodes[i].Role != spec.RoleManager {
+		if !slices.ContainsFunc(nodes, func(n spec.Node) bool { return n.ID == string(s.ID) }) {
 			m.log.Info("removing a Raft voter", "id", s.ID)
 			errs = append(errs, m.raft.RemoveServer(s.ID, 0, proposeTimeout).Error())
 		}

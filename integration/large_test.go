@@ -68,3 +68,33 @@ func TestLargeCluster(t *testing.T) {
 	s.fair("while the cluster becomes small", s.inTask("c1", "-n 200 http://web/"), 2)
 	gossips("node1", "3 nodes, 3 endpoints")
 }
+
+// TestWorkersOfALargeClusterFindTheLeader: they wait long for a slow leader, but not for one that
+// has been replaced.
+func TestWorkersOfALargeClusterFindTheLeader(t *testing.T) {
+	long(t)
+	for name, lose := range map[string]func(site) error{
+		"hangs":    func(s site) error { return syscall.Kill(s.Nodes()[0].PID, syscall.SIGSTOP) },
+		"vanishes": func(s site) error { return s.Link("node1", false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := own(t, "lg"+name[:1], lab.Options{Nodes: 4, Managers: 3, AgentEnv: []string{"SHOAL_LARGE_ABOVE=3"}})
+			defer func() { _ = syscall.Kill(s.Nodes()[0].PID, syscall.SIGCONT) }()
+			s.whoami("web", 1, "--constraint node.name==node4")
+			if err := lose(s); err != nil {
+				t.Fatal(err)
+			}
+			s.ok("node2", "shoal svc create -d --name next --constraint node.name==node4 -- sleep 1d")
+			// Sooner than the stream's silence or the connection's pings would tell.
+			s.eventually(25*time.Second, func() error {
+				if out := s.on("node2", "shoal", "svc", "ps", "next").out; !strings.Contains(out, "running") {
+					return fmt.Errorf("the worker hasn't started the task:\n%s", out)
+				}
+				return nil
+			})
+			if got := s.ok("node2", "shoal svc ps -q web"); len(strings.Fields(got)) != 1 {
+				t.Errorf("the worker's task was replaced: %s", got)
+			}
+		})
+	}
+}

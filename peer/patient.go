@@ -1,0 +1,52 @@
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// machineSilence is how long the other machine's kernel may be silent on a patient connection.
+const machineSilence = 4 * time.Second
+
+// PatientManagers is Managers for workers. Its connections end within seconds if a manager's
+// machine is gone, but outlast a busy process at either end. If a thousand workers connected again
+// because the leader is slow, their handshakes would keep it slow.
+func (p *Peer) PatientManagers() *http.Client {
+	c := client(func(ctx context.Context, _, addr string) (net.Conn, error) {
+		c, err := p.Dial(ctx, addr, ProtoAPI, IsManager)
+		if err != nil {
+			return nil, err
+		}
+		if err := watchMachine(c.Conn.(*tls.Conn).NetConn().(*net.TCPConn)); err != nil {
+			c.Close()
+			return nil, &HandshakeError{addr, fmt.Errorf("turn on TCP keepalives: %w", err)}
+		}
+		return c, nil
+	})
+	t := c.Transport.(*http.Transport)
+	t.HTTP2 = &http.HTTP2Config{SendPingTimeout: 20 * time.Second, PingTimeout: 15 * time.Second}
+	// Without TLS of its own, net/http would dial again after this time even if the connection is in
+	// use. The manager closes idle connections.
+	t.IdleConnTimeout = 0
+	return c
+}
+
+// watchMachine has the kernel end a connection after machineSilence, idle or not (tcp(7)).
+func watchMachine(c *net.TCPConn) error {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var set error
+	err = raw.Control(func(fd uintptr) {
+		set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(machineSilence.Milliseconds()))
+	})
+	return errors.Join(err, set, c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: machineSilence / 2, Interval: time.Second}))
+}
