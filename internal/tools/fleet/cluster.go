@@ -116,6 +116,20 @@ func (c *cluster) profile(step string) error {
 	})
 }
 
+// collect has the crews collect the garbage of earlier steps. That stalls all agents of a crew for
+// seconds, which no machine with one agent knows.
+func (c *cluster) collect() error {
+	for _, p := range c.procs {
+		if p.count == 1 {
+			continue
+		}
+		if _, err := p.ask(order{Collect: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // states returns the state of all living nodes, with the backends of some.
 func (c *cluster) states(backends map[string]bool) (map[string]nodeState, error) {
 	out := map[string]nodeState{}
@@ -193,6 +207,25 @@ func (c *cluster) missing(ctx context.Context, services ...string) (string, erro
 		return "", nil
 	}
 	return fmt.Sprintf("%d replicas don't run", n), nil
+}
+
+// servicesOf returns the IDs of the services that have a task on a crew's nodes.
+func (c *cluster) servicesOf(ctx context.Context, p *process) (ids []string, err error) {
+	for i := range p.count {
+		resp, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: fmt.Sprintf("n%d", p.first+i)}))
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range resp.Msg.Tasks {
+			t, err := api.ToTask(w)
+			if err != nil {
+				return nil, err
+			}
+			ids = append(ids, t.Service)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
 }
 
 // expected returns the backends that each node must have for the virtual IPs of some services,

@@ -24,6 +24,7 @@ import (
 // its nodes.
 type order struct {
 	Init     bool
+	Collect  bool            // its garbage
 	Join     string          // token
 	Profile  string          // end the profile that runs, and begin one with this path
 	Backends map[string]bool // names of the nodes whose backends are wanted
@@ -93,6 +94,8 @@ func (c *crew) do(ctx context.Context, o order) answer {
 		err = c.Nodes[0].Init(ctx)
 	case o.Join != "":
 		err = each(len(c.Nodes), 8, func(i int) error { return c.Nodes[i].Join(ctx, fleet.At(base, 1), o.Join) })
+	case o.Collect:
+		runtime.GC()
 	case o.Profile != "":
 		err = c.nextProfile(o.Profile)
 	}

@@ -59,7 +59,9 @@ func measure(ctx context.Context, o options) (err error) {
 		{"idle", c.rest},
 		{"full", func(ctx context.Context) error { return c.oneMore(ctx, "last", o.services) }},
 		{"change", c.changes},
+		{"pause", c.pause},
 		{"rack", c.loseRack},
+		{"pause", c.pause},
 		{"leader", c.loseLeader},
 		{"end", c.wait},
 	} {
@@ -213,7 +215,17 @@ func (c *cluster) changes(ctx context.Context) error {
 	return nil
 }
 
+// pause lets the next step begin with a cluster at rest.
+func (c *cluster) pause(ctx context.Context) error {
+	defer sleep.For(ctx, c.idle/3)
+	return c.collect()
+}
+
 func (c *cluster) loseRack(ctx context.Context) error {
+	hit, err := c.servicesOf(ctx, c.procs[alone])
+	if err != nil {
+		return err
+	}
 	began, leader := time.Now(), meter(c.leader)
 	if err := c.lose(ctx, c.procs[alone]); err != nil {
 		return err
@@ -223,7 +235,7 @@ func (c *cluster) loseRack(ctx context.Context) error {
 		if down, err = c.listNodes(ctx); down < c.rack {
 			return fmt.Sprintf("%d nodes are down", down), err
 		}
-		return c.missing(ctx)
+		return c.missing(ctx, hit...)
 	}); err != nil {
 		return err
 	}

@@ -40,6 +40,12 @@ func startProcess(ctx context.Context, o options, first, count int) (*process, e
 	if count > 1 {
 		argv = append([]string{"nice", "-n", "10"}, argv...)
 		env = append(env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()*count/o.nodes)))
+		// A crew stalls while its garbage is collected, so it uses its share of the memory first.
+		var machine syscall.Sysinfo_t
+		if syscall.Sysinfo(&machine) == nil {
+			each := min(int64(machine.Totalram)*int64(machine.Unit)*3/4/int64(o.nodes), 2*agentHeap)
+			env = append(env, "GOGC=off", fmt.Sprintf("GOMEMLIMIT=%d", int64(count)*each))
+		}
 	}
 	p.cmd = exec.CommandContext(context.WithoutCancel(ctx), argv[0], argv[1:]...) // see kill
 	p.cmd.Env, p.cmd.Stderr, p.cmd.SysProcAttr = env, os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
