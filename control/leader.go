@@ -271,7 +271,7 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 			live = machines.liveness(ctx, nodes, m.cfg.Present, silent)
 			held := restraint.holds(since)
 			tuning.DownRegardless = restraint.limit(nodes, func(id string) bool { return silent(id) && live[id] != spec.PeerDead }, since, tuning.DownRegardless)
-			if !held && restraint.holds(since) {
+			if !held && restraint.holds(since) && since.Sub(restraint.began) > m.cfg.Tuning.DownRegardless { // all are late for a new leader
 				m.log.Warn("many nodes are late with their reports; keeping the tasks of those whose machines respond", "for_at_most", holdMost)
 			}
 		}
