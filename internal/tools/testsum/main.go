@@ -32,6 +32,10 @@ const (
 	slowest  = 15
 )
 
+// repeated is how many lines of a long failure are printed again at its end. They have the cause, and
+// CI keeps only the end.
+const repeated = 6
+
 type counts struct{ Passed, Failed, Skipped int }
 
 func main() {
@@ -117,6 +121,9 @@ func read(in io.Reader, label string) (c counts) {
 				c.Failed++
 				failedIn[e.Package] = true
 				fmt.Printf("\n=== FAILED %s %s\n%s\n", e.Package, e.Test, strings.Join(out[key], ""))
+				if len(out[key]) > 10*repeated {
+					fmt.Printf("Its output began:\n%s\n", strings.Join(out[key][:repeated], ""))
+				}
 			case "skip":
 				c.Skipped++
 				for _, l := range out[key] {
