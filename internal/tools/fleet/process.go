@@ -43,7 +43,7 @@ func startProcess(ctx context.Context, o options, first, count int) (*process, e
 		// A crew stalls while its garbage is collected, so it uses its share of the memory first.
 		var machine syscall.Sysinfo_t
 		if syscall.Sysinfo(&machine) == nil {
-			each := min(int64(machine.Totalram)*int64(machine.Unit)*3/4/int64(o.nodes), 2*agentHeap)
+			each := min(int64(machine.Totalram)*int64(machine.Unit)*3/4/int64(o.nodes), 4*agentHeap)
 			env = append(env, "GOGC=off", fmt.Sprintf("GOMEMLIMIT=%d", int64(count)*each))
 		}
 	}
