@@ -293,6 +293,7 @@ func TestPortsAreNotTaken(t *testing.T) {
 		{"a", "gossip", 7946, 64, false},
 		{"a", "control", 2377, 64, false},
 		{"a", "VXLAN", 4789, 64, false},
+		{"a", "a high port that is published later", 40142, 64, true},
 	}
 	heard := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }
 	for i, x := range cases {
@@ -304,6 +305,7 @@ func TestPortsAreNotTaken(t *testing.T) {
 			return err
 		})
 	}
+	s.ok("node1", "shoal svc update --publish-add 40142:9000/udp web")
 	var all sync.WaitGroup
 	for i, x := range cases {
 		all.Go(func() {

@@ -73,6 +73,9 @@ func dropPort(os ...ingress.Port) error {
 // dropUntranslated deletes the entries of what was sent to ports of this
 // machine before they led to where they lead now. Without that, a UDP client
 // that keeps sending would be refused for ever.
+//
+// It also deletes tasks' UDP flows that left the node from these ports. What a
+// client sends there would go to such a task, as a reply.
 func dropUntranslated(os ...ingress.Port) error {
 	if len(os) == 0 {
 		return nil
@@ -87,7 +90,11 @@ func dropUntranslated(os ...ingress.Port) error {
 	}
 	by := portsBy(os)
 	return famOf(os[0]).dropFlows(func(f *netlink.ConntrackFlow) bool {
-		to := addrOf(f.Forward.DstIP)
+		to, lent := addrOf(f.Forward.DstIP), addrOf(f.Reverse.DstIP)
+		if f.Forward.Protocol == unix.IPPROTO_UDP && isOut(addrOf(f.Forward.SrcIP)) && local[lent] &&
+			slices.ContainsFunc(by[[2]uint16{unix.IPPROTO_UDP, f.Reverse.DstPort}], func(o ingress.Port) bool { return !o.Addr.IsValid() || o.Addr == lent }) {
+			return true
+		}
 		return slices.ContainsFunc(by[portOf(f)], func(o ingress.Port) bool {
 			return (to == o.Addr || !o.Addr.IsValid() && local[to]) &&
 				(o.Protocol != spec.TCP || addrOf(f.Reverse.SrcIP) != to) &&
