@@ -5,7 +5,7 @@
 // device of the namespace looks a packet's connection up, translates addresses as nftables would,
 // and hands the packet to the device that the routes name. So there is no state to keep in step.
 // What the rules haven't let through in both directions takes the long way, as does each packet
-// that begins or ends a connection.
+// that begins a connection.
 //
 // With the host bypass, programs also do the VXLAN device's work, so that TCP between nodes passes
 // by the host's IP stack.

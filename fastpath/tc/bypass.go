@@ -164,8 +164,8 @@ func (d *Dataplane) attachUnderlay(u underlay) error {
 	return nil
 }
 
-// forgetPeers ends a network's bypass at once.
-func (d *Dataplane) forgetPeers(vni uint32) error {
+// forgetPeers ends a network's bypass.
+func (d *Dataplane) forgetPeers(vni uint32, jiffy time.Duration) error {
 	peers := d.maps["peers"]
 	if peers == nil {
 		return nil
@@ -189,6 +189,9 @@ func (d *Dataplane) forgetPeers(vni uint32) error {
 	}
 	if err != nil {
 		return fmt.Errorf("end the host bypass: %w", err)
+	}
+	if len(keys) > 0 {
+		time.Sleep(2 * jiffy) // each CPU keeps its copy of a peer for a jiffy
 	}
 	return nil
 }

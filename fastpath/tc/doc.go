@@ -3,22 +3,36 @@
 //
 // A packet passes by its network's rules if
 //
-//   - it is TCP or UDP over IPv4, no fragment, has no IP options, and is no SYN, FIN or RST;
+//   - it is TCP or UDP over IPv4, no fragment, has no IP options, and is no SYN or FIN (but see
+//     Short connections);
 //   - the route to its source leads back to the device that it came from, so no task can use
 //     another's address; or it comes from the node whose published port its connection entered by;
 //   - conntrack knows its connection, has seen both directions, and hasn't seen it close;
 //   - the routes lead it to a task, a node or the client of a published port, and it isn't too big.
 //
-// All others meet the rules, which drop and count as ever. The program asks conntrack for each
-// packet. It keeps routes for a tenth of a second: so long, at most, packets pass after a route or a
-// neighbour has been removed.
+// All others meet the rules, which drop and count as ever. The program keeps conntrack's answer
+// about a TCP connection for a jiffy, and routes for a tenth of a second: so long, at most, packets
+// pass after an entry, a route or a neighbour has been removed.
 //
 // # Connection tracking
 //
 // Conntrack sees only some packets of such a connection. So that it forgets none, the program
-// leaves it a packet as soon as the entry's time has shrunk by a sixteenth (TCP) or by 10 s (UDP).
-// And it must not take the packet after those that it missed for one of another connection: see
+// renews a TCP entry whose time has shrunk by a sixteenth, and leaves it a UDP packet every 10 s.
+// After a reset the program leaves the entry 10 s.
+// Conntrack must not take the packet after those that it missed for one of another connection: see
 // sysctls. These stay when the program is removed, for the connections that used it.
+//
+// # Short connections
+//
+// Most packets of a short connection open or close it. So if a network has more than ten new
+// connections in a tenth of a second, the rules see only the two SYNs of the further ones. They still
+// accept, balance and translate each connection. The program follows it from there, and sets its
+// entry's time as conntrack would. The entry's state stays SYN_RECV. From this state conntrack can
+// take over with any packet, so the program can be removed at any time.
+//
+//   - A connection that is still open after a second goes back to conntrack with the client's next packet.
+//   - A closed one is kept for 10 s instead of 120, because a full table can't tell that it is closed.
+//   - A SYN from a closed connection's port ends the entry, and is balanced anew.
 //
 // # Host bypass
 //

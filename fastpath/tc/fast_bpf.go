@@ -12,6 +12,14 @@ import (
 	"github.com/cilium/ebpf"
 )
 
+type fastCopy struct {
+	_     structs.HostLayout
+	Jiffy uint64
+	Key   fastPeerKey
+	Ids   uint32
+	Peer  fastPeer
+}
+
 type fastPeer struct {
 	_          structs.HostLayout
 	SentUntil  uint64
@@ -19,8 +27,8 @@ type fastPeer struct {
 	Dev        uint32
 	HostEnd    uint32
 	Size       uint32
-	Own        [3]uint16
 	Headers    [25]uint16
+	Own        [3]uint16
 	_          [4]byte
 }
 
@@ -31,26 +39,65 @@ type fastPeerKey struct {
 	Zero uint16
 }
 
+type fastRepeat struct {
+	_      structs.HostLayout
+	Cookie uint64
+	Jiffy  uint64
+	Flow   struct {
+		_     structs.HostLayout
+		Src   uint32
+		Dst   uint32
+		Sport uint16
+		Dport uint16
+	}
+	From uint32
+	Way  struct {
+		_  structs.HostLayout
+		To struct {
+			_     structs.HostLayout
+			Src   uint32
+			Dst   uint32
+			Sport uint16
+			Dport uint16
+		}
+		Hop struct {
+			_    structs.HostLayout
+			Dev  uint32
+			Mtu  uint32
+			Macs [3]uint32
+		}
+	}
+	Node uint16
+	_    [6]byte
+}
+
 type fastRoute struct {
 	_      structs.HostLayout
 	Cookie uint64
 	Until  uint64
 	Dst    uint32
 	Table  uint32
-	Dev    uint32
-	Mtu    uint16
-	Macs   [6]uint16
-	_      [6]byte
+	Hop    struct {
+		_    structs.HostLayout
+		Dev  uint32
+		Mtu  uint32
+		Macs [3]uint32
+	}
+	_ [4]byte
 }
 
 // Names of all BPF objects in the ELF.
 //
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
+	fastMapCopies        = "copies"
 	fastMapCrossing      = "crossing"
+	fastMapFins          = "fins"
 	fastMapPaused        = "paused"
 	fastMapPeers         = "peers"
+	fastMapRecent        = "recent"
 	fastMapRoutes        = "routes"
+	fastMapStirred       = "stirred"
 	fastProgShoalCross   = "shoal_cross"
 	fastProgShoalFast    = "shoal_fast"
 	fastProgShoalLearn   = "shoal_learn"
@@ -58,12 +105,16 @@ const (
 	fastProgShoalSend    = "shoal_send"
 	fastVarByKernel      = "by_kernel"
 	fastVarBypassMark    = "bypass_mark"
+	fastVarCalm          = "calm"
 	fastVarCookie        = "cookie"
+	fastVarHalfClosedMs  = "half_closed_ms"
 	fastVarHold          = "hold"
 	fastVarHostEnd       = "host_end"
+	fastVarHz            = "hz"
 	fastVarMaySend       = "may_send"
 	fastVarNodeMark      = "node_mark"
 	fastVarNodeTable     = "node_table"
+	fastVarOpenMs        = "open_ms"
 	fastVarPort          = "port"
 	fastVarTcpLeft       = "tcp_left"
 	fastVarUdpLeft       = "udp_left"
@@ -125,30 +176,38 @@ type fastProgramSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastMapSpecs struct {
+	Copies   *ebpf.MapSpec `ebpf:"copies"`
 	Crossing *ebpf.MapSpec `ebpf:"crossing"`
+	Fins     *ebpf.MapSpec `ebpf:"fins"`
 	Paused   *ebpf.MapSpec `ebpf:"paused"`
 	Peers    *ebpf.MapSpec `ebpf:"peers"`
+	Recent   *ebpf.MapSpec `ebpf:"recent"`
 	Routes   *ebpf.MapSpec `ebpf:"routes"`
+	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
 }
 
 // fastVariableSpecs contains global variables before they are loaded into the kernel.
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastVariableSpecs struct {
-	ByKernel   *ebpf.VariableSpec `ebpf:"by_kernel"`
-	BypassMark *ebpf.VariableSpec `ebpf:"bypass_mark"`
-	Cookie     *ebpf.VariableSpec `ebpf:"cookie"`
-	Hold       *ebpf.VariableSpec `ebpf:"hold"`
-	HostEnd    *ebpf.VariableSpec `ebpf:"host_end"`
-	MaySend    *ebpf.VariableSpec `ebpf:"may_send"`
-	NodeMark   *ebpf.VariableSpec `ebpf:"node_mark"`
-	NodeTable  *ebpf.VariableSpec `ebpf:"node_table"`
-	Port       *ebpf.VariableSpec `ebpf:"port"`
-	TcpLeft    *ebpf.VariableSpec `ebpf:"tcp_left"`
-	UdpLeft    *ebpf.VariableSpec `ebpf:"udp_left"`
-	Vni        *ebpf.VariableSpec `ebpf:"vni"`
-	Vxlan      *ebpf.VariableSpec `ebpf:"vxlan"`
-	WayOut     *ebpf.VariableSpec `ebpf:"way_out"`
+	ByKernel     *ebpf.VariableSpec `ebpf:"by_kernel"`
+	BypassMark   *ebpf.VariableSpec `ebpf:"bypass_mark"`
+	Calm         *ebpf.VariableSpec `ebpf:"calm"`
+	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
+	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
+	Hold         *ebpf.VariableSpec `ebpf:"hold"`
+	HostEnd      *ebpf.VariableSpec `ebpf:"host_end"`
+	Hz           *ebpf.VariableSpec `ebpf:"hz"`
+	MaySend      *ebpf.VariableSpec `ebpf:"may_send"`
+	NodeMark     *ebpf.VariableSpec `ebpf:"node_mark"`
+	NodeTable    *ebpf.VariableSpec `ebpf:"node_table"`
+	OpenMs       *ebpf.VariableSpec `ebpf:"open_ms"`
+	Port         *ebpf.VariableSpec `ebpf:"port"`
+	TcpLeft      *ebpf.VariableSpec `ebpf:"tcp_left"`
+	UdpLeft      *ebpf.VariableSpec `ebpf:"udp_left"`
+	Vni          *ebpf.VariableSpec `ebpf:"vni"`
+	Vxlan        *ebpf.VariableSpec `ebpf:"vxlan"`
+	WayOut       *ebpf.VariableSpec `ebpf:"way_out"`
 }
 
 // fastObjects contains all objects after they have been loaded into the kernel.
@@ -171,18 +230,26 @@ func (o *fastObjects) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastMaps struct {
+	Copies   *ebpf.Map `ebpf:"copies"`
 	Crossing *ebpf.Map `ebpf:"crossing"`
+	Fins     *ebpf.Map `ebpf:"fins"`
 	Paused   *ebpf.Map `ebpf:"paused"`
 	Peers    *ebpf.Map `ebpf:"peers"`
+	Recent   *ebpf.Map `ebpf:"recent"`
 	Routes   *ebpf.Map `ebpf:"routes"`
+	Stirred  *ebpf.Map `ebpf:"stirred"`
 }
 
 func (m *fastMaps) Close() error {
 	return _FastClose(
+		m.Copies,
 		m.Crossing,
+		m.Fins,
 		m.Paused,
 		m.Peers,
+		m.Recent,
 		m.Routes,
+		m.Stirred,
 	)
 }
 
@@ -190,20 +257,24 @@ func (m *fastMaps) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastVariables struct {
-	ByKernel   *ebpf.Variable `ebpf:"by_kernel"`
-	BypassMark *ebpf.Variable `ebpf:"bypass_mark"`
-	Cookie     *ebpf.Variable `ebpf:"cookie"`
-	Hold       *ebpf.Variable `ebpf:"hold"`
-	HostEnd    *ebpf.Variable `ebpf:"host_end"`
-	MaySend    *ebpf.Variable `ebpf:"may_send"`
-	NodeMark   *ebpf.Variable `ebpf:"node_mark"`
-	NodeTable  *ebpf.Variable `ebpf:"node_table"`
-	Port       *ebpf.Variable `ebpf:"port"`
-	TcpLeft    *ebpf.Variable `ebpf:"tcp_left"`
-	UdpLeft    *ebpf.Variable `ebpf:"udp_left"`
-	Vni        *ebpf.Variable `ebpf:"vni"`
-	Vxlan      *ebpf.Variable `ebpf:"vxlan"`
-	WayOut     *ebpf.Variable `ebpf:"way_out"`
+	ByKernel     *ebpf.Variable `ebpf:"by_kernel"`
+	BypassMark   *ebpf.Variable `ebpf:"bypass_mark"`
+	Calm         *ebpf.Variable `ebpf:"calm"`
+	Cookie       *ebpf.Variable `ebpf:"cookie"`
+	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
+	Hold         *ebpf.Variable `ebpf:"hold"`
+	HostEnd      *ebpf.Variable `ebpf:"host_end"`
+	Hz           *ebpf.Variable `ebpf:"hz"`
+	MaySend      *ebpf.Variable `ebpf:"may_send"`
+	NodeMark     *ebpf.Variable `ebpf:"node_mark"`
+	NodeTable    *ebpf.Variable `ebpf:"node_table"`
+	OpenMs       *ebpf.Variable `ebpf:"open_ms"`
+	Port         *ebpf.Variable `ebpf:"port"`
+	TcpLeft      *ebpf.Variable `ebpf:"tcp_left"`
+	UdpLeft      *ebpf.Variable `ebpf:"udp_left"`
+	Vni          *ebpf.Variable `ebpf:"vni"`
+	Vxlan        *ebpf.Variable `ebpf:"vxlan"`
+	WayOut       *ebpf.Variable `ebpf:"way_out"`
 }
 
 // fastPrograms contains all programs after they have been loaded into the kernel.

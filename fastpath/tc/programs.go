@@ -1,6 +1,7 @@
 package tc
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ const (
 type constants struct {
 	vxlan, wayOut, hostEnd, vni uint32
 	tcpLeft, udpLeft, hold      uint32
+	openMS, halfClosedMS, calm  uint32
 	cookie                      uint64
 	port                        uint16
 	maySend                     bool
@@ -41,6 +43,13 @@ type constants struct {
 
 // hold is how long the programs keep an answer of the kernel.
 const hold = 100 * time.Millisecond
+
+// calm is how many new connections a network can have in each hold before the programs follow short ones.
+const calm = 10
+
+// minHalfClosed is the time in seconds that package vip gives conntrack for half-closed connections,
+// before or after the programs are loaded.
+const minHalfClosed = 3600
 
 // baseConstants returns the constants that all programs have.
 func baseConstants() (constants, error) {
@@ -60,16 +69,19 @@ func readConstants() (c constants, err error) {
 	if c.cookie, err = cookie(); err != nil {
 		return c, fmt.Errorf("number of the network namespace: %w", err)
 	}
-	left := func(key string, less func(s int64) int64) uint32 {
-		v, serr := nl.Sysctl(key)
-		s, perr := strconv.ParseInt(v, 10, 32)
-		if err = errors.Join(err, serr); serr != nil || perr != nil {
-			return math.MaxInt32 // no entry has that much
-		}
-		return uint32(min((s-less(s))*int64(time.Second)/int64(c.jiffy), math.MaxInt32))
+	seconds := func(name string) int64 {
+		v, serr := nl.Sysctl("net.netfilter.nf_conntrack_" + name)
+		s, perr := strconv.ParseInt(v, 10, 64)
+		err = errors.Join(err, cmp.Or(serr, perr))
+		return s
 	}
-	c.tcpLeft = left("net.netfilter.nf_conntrack_tcp_timeout_established", func(s int64) int64 { return s / 16 })
-	c.udpLeft = left("net.netfilter.nf_conntrack_udp_timeout_stream", func(s int64) int64 { return min(10, s/2) })
+	jiffies := func(s int64) uint32 { return uint32(min(s*int64(time.Second/c.jiffy), math.MaxInt32)) }
+	open, halfClosed, stream := seconds("tcp_timeout_established"), max(seconds("tcp_timeout_close_wait"), minHalfClosed), seconds("udp_timeout_stream")
+	c.tcpLeft, c.udpLeft = jiffies(open-open/16), jiffies(stream-min(10, stream/2))
+	// bpf/brief.h tells opening, open, half-closed and closed connections apart by their times.
+	if seconds("tcp_timeout_syn_recv") == 60 && 2*halfClosed <= open && open <= math.MaxInt32/1000 {
+		c.openMS, c.halfClosedMS = uint32(open*1000), uint32(halfClosed*1000)
+	}
 	return c, err
 }
 
@@ -139,6 +151,7 @@ func (ps *programs) load(name string) error {
 	for key, v := range map[string]any{
 		"vxlan": ps.vxlan, "way_out": ps.wayOut, "host_end": ps.hostEnd, "vni": ps.vni, "port": ps.port, "may_send": ps.maySend,
 		"tcp_left": ps.tcpLeft, "udp_left": ps.udpLeft, "hold": ps.hold, "cookie": ps.cookie,
+		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass,
 	} {
@@ -151,7 +164,7 @@ func (ps *programs) load(name string) error {
 		return err
 	}
 	defer all.Close()
-	for _, m := range []string{"routes", "peers", "crossing", "paused"} {
+	for _, m := range []string{"routes", "recent", "stirred", "fins", "peers", "copies", "crossing", "paused"} {
 		if ps.maps[m] == nil {
 			ps.maps[m] = all.DetachMap(m)
 		}

@@ -32,7 +32,8 @@ type Config struct {
 
 // Dataplane implements fastpath.Dataplane.
 type Dataplane struct {
-	cfg Config
+	cfg  Config
+	calm uint32 // see the constant
 
 	mu       sync.Mutex
 	id       uint64               // tells its maps from those of other Dataplanes
@@ -54,7 +55,7 @@ const sweepPeriod = 20 * time.Second
 
 // New returns a Dataplane. Whether the kernel can do it is told by [Probe].
 func New(cfg Config) *Dataplane {
-	return &Dataplane{cfg: cfg, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}}
+	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}}
 }
 
 // Close ends the host bypass, as the end of the process does. The programs on Shoal's own devices
@@ -194,6 +195,7 @@ type plan struct {
 
 func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
+	p.calm = d.calm
 	if end, ok := d.host.ends[at.outPeer]; ok {
 		p.end = &end
 		if p.fast && w.Bypass && d.host.underlay.index != 0 {
@@ -304,7 +306,7 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 			break
 		}
 		if p.hostEnd == 0 && dev.Attrs().Name == reserved.DevVXLAN {
-			errs = append(errs, d.forgetPeers(p.vni))
+			errs = append(errs, d.forgetPeers(p.vni, p.jiffy))
 		}
 	}
 	return errors.Join(errs...)

@@ -50,6 +50,7 @@ func (w world) sh(line string, args ...any) string {
 }
 
 func build(t *testing.T, fast bool) world {
+	_ = exec.Command("modprobe", "nf_conntrack").Run() // for an agent, the probe of its data path loads it
 	if err := Probe(); err != nil || os.Geteuid() != 0 {
 		if os.Getenv("SHOAL_TEST_STRICT") != "" && !errors.Is(err, os.ErrNotExist) {
 			t.Fatalf("no fast path here: %v", err)

@@ -14,7 +14,7 @@ const volatile bool may_send;     // the underlay's device can send what encapsu
 
 // Marks tell the next program what to do with a packet. A veth clears marks and bpf_redirect_peer
 // doesn't, so nothing in another namespace can set them.
-#define RECEIVED (bypass_mark | 1)   // decapsulated
+#define RECEIVED (bypass_mark | 1)   // decapsulated; cb[0] to cb[2] have the inner MAC addresses
 #define TO_SEND (bypass_mark | 2)    // to be encapsulated
 #define FOR_WIRE (bypass_mark | 3)   // encapsulated; cb[0] has the underlay's device
 #define FOR_KERNEL (bypass_mark | 4) // left to the VXLAN device
@@ -51,8 +51,8 @@ struct peer {
 	__u64 heard_until; // it delivered a packet to the VXLAN device
 	__u32 dev, host_end;
 	__u32 size; // of the largest inner packet that it sent in one piece
-	__u16 own[ETH_ALEN / 2];
 	__u16 headers[sizeof(struct outer) / 2];
+	__u16 own[ETH_ALEN / 2];
 };
 
 struct {
@@ -61,6 +61,23 @@ struct {
 	__type(key, struct peer_key);
 	__type(value, struct peer);
 } peers SEC(".maps");
+
+// copies has peers as they were since the clock's last tick. An array is faster than a hash.
+struct copy {
+	__u64 jiffy;
+	struct peer_key key;
+	__u32 ids; // for the IP headers of packets to it
+	struct peer peer;
+};
+
+#define COPIES 64
+
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, COPIES);
+	__type(key, __u32);
+	__type(value, struct copy);
+} copies SEC(".maps");
 
 // crossing is 1 while this CPU passes a packet from one end of an egress link to the other.
 struct {
@@ -124,6 +141,28 @@ static __always_inline struct peer *peer_of(__u32 network, const void *mac)
 	return bpf_map_lookup_elem(&peers, &key);
 }
 
+// copy_of is peer_of for reading. It reads the peer again if the copy wouldn't let a packet of a size pass.
+static __always_inline struct copy *copy_of(__u32 network, const void *mac, __u32 size)
+{
+	struct peer_key key = key_of(network, mac);
+	__u32 place = (network * 7 + bpf_ntohs(key.mac[2])) % COPIES;
+	struct copy *c = bpf_map_lookup_elem(&copies, &place);
+	if (!c)
+		return NULL;
+	__u64 now = bpf_jiffies64();
+	if (c->jiffy == now && c->key.vni == network && c->key.mac[0] == key.mac[0] && c->key.mac[1] == key.mac[1] && c->key.mac[2] == key.mac[2] &&
+	    now < c->peer.heard_until && size <= c->peer.size)
+		return c;
+	const struct peer *p = bpf_map_lookup_elem(&peers, &key);
+	if (!p || now >= p->sent_until)
+		return NULL;
+	c->ids = bpf_get_prandom_u32();
+	c->jiffy = now;
+	c->key = key;
+	c->peer = *p;
+	return c;
+}
+
 // is_tcp selects what takes the bypass. A packet can overtake another when the way changes, which
 // TCP hides from programs.
 static __always_inline bool is_tcp(const struct headers *h)
@@ -157,13 +196,16 @@ static __always_inline int to_kernel(struct __sk_buff *skb)
 static __always_inline int encapsulate(struct __sk_buff *skb)
 {
 	struct headers *h = first(skb, sizeof(*h));
-	struct peer *p = h && is_tcp(h) ? peer_of(vni, h->eth.h_dest) : NULL;
-	if (!p || !sendable(skb, h, p))
+	struct copy *c = h && is_tcp(h) ? copy_of(vni, h->eth.h_dest, wire_size(skb, h)) : NULL;
+	if (!c || !sendable(skb, h, &c->peer))
 		return to_kernel(skb);
+	const struct peer *p = &c->peer;
+	__u16 id = c->ids;
+	c->ids += skb->gso_segs ?: 1;
 
 	// The source port is the one that the VXLAN device takes from the default range of ports,
 	// so that routers choose the same path for both.
-	__u32 hash = bpf_get_hash_recalc(skb);
+	__u32 hash = skb->hash ?: bpf_get_hash_recalc(skb);
 	__u16 sport = 32768 + ((__u64)(hash ^ hash << 16) * (60999 - 32768) >> 32);
 	if (bpf_skb_adjust_room(skb, sizeof(struct outer), BPF_ADJ_ROOM_MAC,
 				BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
@@ -173,12 +215,14 @@ static __always_inline int encapsulate(struct __sk_buff *skb)
 	if (!t)
 		return TC_ACT_SHOT; // never: it was that long before
 	struct outer *o = &t->outer;
-	__builtin_memcpy(&t->inner.eth, &o->eth, ETH_HLEN);
-	__builtin_memcpy(o, p->headers, sizeof(*o));
+	copy_words(&t->inner, o, 2 * ETH_ALEN);
+	t->inner.eth.h_proto = bpf_htons(ETH_P_IP);
+	copy_words(o, p->headers, sizeof(*o) - sizeof(o->vni));
+	WORD(o, offsetof(struct outer, vni)) = bpf_htonl(vni << 8);
 	__u8 ecn = t->inner.ip.tos & ECN_CE;
 	o->ip.tos = (o->ip.tos & ~ECN_CE) | (ecn == ECN_CE ? ECN_ECT0 : ecn);
 	o->ip.tot_len = bpf_htons(skb->len - ETH_HLEN);
-	o->ip.id = bpf_get_prandom_u32();
+	o->ip.id = bpf_htons(id);
 	o->ip.check = 0;
 	o->ip.check = ip_checksum(&o->ip);
 	o->udp.source = bpf_htons(sport);
@@ -273,9 +317,12 @@ int shoal_receive(struct __sk_buff *skb)
 	if (!t || skb->pkt_type != PACKET_HOST)
 		return TC_ACT_UNSPEC;
 	const struct outer *o = &t->outer;
-	const struct peer *p = peer_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source);
+	const struct copy *c = copy_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source, 0);
+	if (!c)
+		return TC_ACT_UNSPEC;
+	const struct peer *p = &c->peer;
 	__u64 now = bpf_jiffies64();
-	if (!p || now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex)
+	if (now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex)
 		return TC_ACT_UNSPEC;
 	const struct outer *sent = (const void *)p->headers;
 	const __u16 *to = (const void *)t->inner.eth.h_dest;
@@ -287,13 +334,24 @@ int shoal_receive(struct __sk_buff *skb)
 	if (bpf_ntohs(o->ip.tot_len) != skb->len - ETH_HLEN || ip_checksum(&o->ip) || (ecn && ecn != (t->inner.ip.tos & ECN_CE)) || !intact(now))
 		return TC_ACT_UNSPEC;
 
-	__u16 macs[ETH_ALEN];
-	__builtin_memcpy(macs, to, sizeof(macs));
+	// If this program wrote into packets, the kernel would make every packet of the host writable first.
+	skb->cb[0] = WORD(to, 0);
+	skb->cb[1] = WORD(to, 4);
+	skb->cb[2] = WORD(to, 8);
 	if (bpf_skb_adjust_room(skb, -(int)sizeof(*o), BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | ADJ_ROOM_DECAP_L4_UDP))
 		return TC_ACT_UNSPEC;
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); // the device may have checked the outer checksum only
-	// Not by a pointer: the kernel would then make every packet of the host writable first.
-	if (bpf_skb_store_bytes(skb, 0, macs, sizeof(macs), 0))
-		return TC_ACT_SHOT;
 	return cross(skb, p->host_end, RECEIVED);
+}
+
+// restore_macs completes the work of shoal_receive.
+static __always_inline bool restore_macs(struct __sk_buff *skb)
+{
+	void *eth = first(skb, ETH_HLEN);
+	if (!eth)
+		return false;
+	WORD(eth, 0) = skb->cb[0];
+	WORD(eth, 4) = skb->cb[1];
+	WORD(eth, 8) = skb->cb[2];
+	return true;
 }

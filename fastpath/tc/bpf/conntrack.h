@@ -27,11 +27,19 @@ struct nf_conntrack_tuple {
 struct nf_conntrack_tuple_hash {
 	struct nf_conntrack_tuple tuple;
 };
+struct ip_ct_tcp {
+	__u8 state;
+	__u8 last_index;
+};
+union nf_conntrack_proto {
+	struct ip_ct_tcp tcp;
+};
 struct nf_conn {
 	__u32 timeout; // jiffies
 	struct nf_conntrack_tuple_hash tuplehash[2];
 	unsigned long status;
 	__u32 mark;
+	union nf_conntrack_proto proto;
 };
 #pragma clang attribute pop
 
@@ -40,6 +48,10 @@ struct nf_conn {
 #define IPS_ASSURED (1 << 2)
 #define IPS_CONFIRMED (1 << 3)
 #define IPS_DYING (1 << 9)
+
+#define TCP_CONNTRACK_SYN_RECV 2 // enum tcp_conntrack
+#define TCP_CONNTRACK_ESTABLISHED 3
+#define TCP_SYNACK_SET 1 // enum tcp_bit_set
 
 struct bpf_ct_opts___shoal {
 	__s32 netns_id;
@@ -50,30 +62,44 @@ struct bpf_ct_opts___shoal {
 };
 
 extern struct nf_conn *bpf_skb_ct_lookup(struct __sk_buff *, struct bpf_sock_tuple *, __u32, struct bpf_ct_opts___shoal *, __u32) __ksym;
+extern int bpf_ct_change_timeout(struct nf_conn *, __u32) __ksym;
+extern int bpf_ct_change_status(struct nf_conn *, __u32) __ksym;
 extern void bpf_ct_release(struct nf_conn *) __ksym;
 
 const volatile __u32 tcp_left; // jiffies that conntrack must still remember a connection for
 const volatile __u32 udp_left;
+// How long conntrack remembers a TCP connection that is open, or that one side has closed. 0: the
+// programs change no entry.
+const volatile __u32 open_ms, half_closed_ms;
+const volatile __u32 hz; // jiffies in a second
+
+#define CLOSED_MS 10000 // as conntrack's CLOSE
+#define JIFFIES(ms) ((__s32)((ms) / 1000 * hz))
 
 // tracked is what conntrack knows about a flow's packets.
 struct tracked {
 	struct flow to; // after translation
 	__u32 mark;
+	__s32 left; // jiffies
 	bool reply;
+	bool answered; // the rules have accepted packets of both directions
+	bool assured;  // TCP's handshake is complete, or UDP is a stream
 };
 
-// established looks a flow up. It fails unless the rules have accepted packets of both directions.
-// It also fails once a TCP connection closes, because conntrack then shortens the entry's time.
-static __always_inline bool established(struct __sk_buff *skb, const struct flow *f, __u8 proto, struct tracked *c)
+// look_up returns a flow's entry, which the caller releases, or NULL.
+static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const struct flow *f, __u8 proto, struct tracked *c)
 {
 	struct bpf_sock_tuple t = {.ipv4 = {f->src, f->dst, f->sport, f->dport}};
 	struct bpf_ct_opts___shoal opts = {.netns_id = -1, .l4proto = proto};
 	struct nf_conn *ct = bpf_skb_ct_lookup(skb, &t, sizeof(t.ipv4), &opts, sizeof(opts));
 	if (!ct)
-		return false;
-	const unsigned long want = IPS_SEEN_REPLY | IPS_ASSURED | IPS_CONFIRMED;
-	__s32 left = ct->timeout - (__u32)bpf_jiffies64();
-	bool ok = (ct->status & (want | IPS_DYING)) == want && left >= (__s32)(proto == IPPROTO_TCP ? tcp_left : udp_left);
+		return NULL;
+	c->answered = (ct->status & (IPS_SEEN_REPLY | IPS_CONFIRMED | IPS_DYING)) == (IPS_SEEN_REPLY | IPS_CONFIRMED);
+	c->assured = ct->status & IPS_ASSURED;
+	// In this order: another CPU reads the clock, sets the time, and then the status.
+	asm volatile("" ::: "memory");
+	__u32 timeout = ct->timeout;
+	c->left = timeout - (__u32)bpf_jiffies64();
 	c->mark = ct->mark;
 	c->reply = opts.dir != 0;
 	// A packet leaves as the other direction's would arrive.
@@ -88,6 +114,29 @@ static __always_inline bool established(struct __sk_buff *skb, const struct flow
 		c->to.dst = ct->tuplehash[0].tuple.src.u3.ip;
 		c->to.dport = ct->tuplehash[0].tuple.src.u.all;
 	}
-	bpf_ct_release(ct);
-	return ok;
+	return ct;
+}
+
+// is_open tells whether conntrack has seen a TCP connection open, and not close.
+static __always_inline bool is_open(const struct nf_conn *ct)
+{
+	return open_ms && ct->proto.tcp.state == TCP_CONNTRACK_ESTABLISHED;
+}
+
+// established tells whether conntrack can do without a packet. That ends when a TCP connection
+// closes, because conntrack then shortens the entry's time.
+static __always_inline bool established(struct nf_conn *ct, const struct tracked *c, const struct packet *p)
+{
+	if (!c->assured || p->flags & (SYN | FIN))
+		return false;
+	// Conntrack has missed packets, so it would doubt a reset and keep the entry for hours. If the
+	// connection goes on, its next packet renews the entry.
+	if (p->flags & RST)
+		return is_open(ct) && !bpf_ct_change_timeout(ct, CLOSED_MS);
+	if (p->proto != IPPROTO_TCP)
+		return c->left >= (__s32)udp_left;
+	if (c->left >= (__s32)tcp_left)
+		return true;
+	// Conntrack also shortens it while data is unacknowledged, which in a dialogue is always.
+	return is_open(ct) && c->left > JIFFIES(half_closed_ms) && !bpf_ct_change_timeout(ct, open_ms);
 }

@@ -1,8 +1,10 @@
 // The programs of package tc: see its documentation. Whatever they aren't sure of goes the long way.
 
+#include "brief.h"
 #include "bypass.h"
 #include "conntrack.h"
 #include "packet.h"
+#include "recent.h"
 #include "routes.h"
 
 char __license[] SEC("license") = "GPL"; // bpf_skb_ct_lookup asks for it
@@ -13,16 +15,88 @@ const volatile __u32 node_mark;
 const volatile __u32 node_table;
 #define NODE_MASK 0xffff
 
-// entered finds the connection of a packet that another node forwards from a published port. That
-// direction is in the node's conntrack zone, so the connection is looked up by its replies.
-static __always_inline bool entered(struct __sk_buff *skb, const struct flow *is, __u8 proto, __u32 node, struct tracked *c)
+// entered checks the connection of a packet that another node forwards from a published port. That
+// direction is in the node's conntrack zone, so c is what conntrack knows about the replies.
+static __always_inline bool entered(const struct packet *p, struct tracked *c)
 {
-	struct flow reply = {is->dst, is->src, is->dport, is->sport};
-	if (!node || !established(skb, &reply, proto, c) || !c->reply || c->mark != node_mark + node || !same(&c->to, &reply))
+	struct flow reply = reversed(&p->flow);
+	if (!c->reply || c->mark != node_mark + p->node || !same(&c->to, &reply))
 		return false;
-	c->to = *is;
+	c->to = p->flow;
 	c->reply = false;
 	return true;
+}
+
+// table_of returns the routing table of a connection's replies.
+static __always_inline __u32 table_of(const struct tracked *c)
+{
+	return c->mark & NODE_MASK ? node_table + (c->mark & NODE_MASK) : 0;
+}
+
+// routed finds the way of a connection's packet.
+static __always_inline bool routed(struct __sk_buff *skb, const struct packet *p, const struct tracked *c, struct way *w)
+{
+	if (!c->answered || (c->mark && (c->mark & ~NODE_MASK) != node_mark))
+		return false;
+	const struct hop *r = route_to(skb, c->to.dst, c->reply ? table_of(c) : 0);
+	if (!r || r->dev == p->from || p->size > r->mtu)
+		return false;
+	// Of what uses the egress link, only ports that are published on this node.
+	if ((p->from == way_out && (c->mark != node_mark || c->reply)) || (r->dev == way_out && (c->mark != node_mark || !c->reply)))
+		return false;
+	*w = (struct way){c->to, *r};
+	return true;
+}
+
+// passes tells whether a packet of a known connection passes by the rules.
+static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p, struct nf_conn *ct, const struct tracked *c, struct way *w)
+{
+	if ((p->flags & (SYN | ACK)) == SYN) {
+		make_way(ct, c);
+		return false;
+	}
+	if (p->proto == IPPROTO_TCP && after_syn_ack(ct)) {
+		if (!c->assured) { // the programs need both directions to follow it
+			const struct hop *back = route_to(skb, p->flow.src, table_of(c));
+			if (!back || !back->mtu)
+				return false;
+		}
+		return routed(skb, p, c, w) && follow(ct, c, p);
+	}
+	if (p->flags & (FIN | RST)) {
+		struct flow answer = reversed(&c->to);
+		stir(&answer, p->now);
+		stir(&p->flow, p->now);
+	}
+	if (!routed(skb, p, c, w) || !established(ct, c, p))
+		return false;
+	if (p->flags == ACK)
+		remember(p, w);
+	return true;
+}
+
+// find asks the routes and conntrack for a packet's way. It is a function of its own, so that the
+// verifier checks it only once.
+__noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w)
+{
+	if (!p || !w)
+		return false;
+	// The route to the sender has to lead back to where the packet came from. Other tasks'
+	// addresses don't.
+	const struct hop *back = route_to(skb, p->flow.src, 0);
+	if (!back)
+		return false;
+	bool foreign = back->dev != p->from;
+	if (foreign && (p->from != vxlan || back->dev != way_out || !p->node))
+		return false;
+	struct flow key = foreign ? reversed(&p->flow) : p->flow;
+	struct tracked c;
+	struct nf_conn *ct = look_up(skb, &key, p->proto, &c);
+	if (!ct)
+		return false;
+	bool ok = (!foreign || entered(p, &c)) && passes(skb, p, ct, &c, w);
+	bpf_ct_release(ct);
+	return ok;
 }
 
 // forward passes on a packet that came by device from, or returns TC_ACT_UNSPEC if the packet has to
@@ -31,44 +105,36 @@ static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u
 {
 	if (!PLAIN(h->ip) || h->ip.ttl <= 1 || bpf_ntohs(h->ip.tot_len) != skb->len - ETH_HLEN || skb->vlan_present)
 		return TC_ACT_UNSPEC;
-	__u8 proto = h->ip.protocol;
-	// conntrack has to see how connections begin and end.
-	if (proto == IPPROTO_TCP ? h->tcp.syn || h->tcp.fin || h->tcp.rst : proto != IPPROTO_UDP)
-		return TC_ACT_UNSPEC;
-	struct flow is = {h->ip.saddr, h->ip.daddr, h->tcp.source, h->tcp.dest};
-	__u32 size = wire_size(skb, h);
-
-	// The route to the sender has to lead back to where the packet came from. Other tasks'
-	// addresses don't.
-	const struct route *r = route_to(skb, is.src, 0);
-	if (!r)
-		return TC_ACT_UNSPEC;
-	struct tracked c;
-	if (r->dev == from) {
-		if (!established(skb, &is, proto, &c))
-			return TC_ACT_UNSPEC;
-	} else if (from != vxlan || r->dev != way_out || !entered(skb, &is, proto, h->eth.h_source[4] << 8 | h->eth.h_source[5], &c)) {
+	struct packet p = {
+		.now = bpf_jiffies64(),
+		.flow = {WORD(h, AT(ip.saddr)), WORD(h, AT(ip.daddr)), h->tcp.source, h->tcp.dest},
+		.from = from,
+		.size = wire_size(skb, h),
+		.node = h->eth.h_source[4] << 8 | h->eth.h_source[5],
+		.proto = h->ip.protocol,
+	};
+	if (p.proto == IPPROTO_TCP) {
+		p.flags = ((__u8 *)&h->tcp)[13] & (FIN | SYN | RST | ACK);
+		p.has_data = skb->len > AT(tcp) + h->tcp.doff * 4;
+	} else if (p.proto != IPPROTO_UDP) {
 		return TC_ACT_UNSPEC;
 	}
-	if (c.mark && (c.mark & ~NODE_MASK) != node_mark)
+	struct way w = {};
+	if (!(p.flags == ACK && recall(&p, &w)) && !find(skb, &p, &w)) {
+		if (p.flags & (SYN | FIN | RST))
+			stir(&p.flow, p.now);
 		return TC_ACT_UNSPEC;
+	}
 
-	__u32 node = c.mark & NODE_MASK;
-	r = route_to(skb, c.to.dst, c.reply && node ? node_table + node : 0);
-	if (!r || r->dev == from || size > r->mtu)
-		return TC_ACT_UNSPEC;
-	// Of what uses the egress link, only ports that are published on this node.
-	if ((from == way_out && (c.mark != node_mark || c.reply)) || (r->dev == way_out && (c.mark != node_mark || !c.reply)))
-		return TC_ACT_UNSPEC;
-
-	__builtin_memcpy(&h->eth, r->macs, sizeof(r->macs));
+	copy_words(h, w.hop.macs, sizeof(w.hop.macs));
 	__u32 sum = h->ip.check + bpf_htons(0x0100); // RFC 1141: one hop less
 	h->ip.check = sum + (sum >= 0xffff);
 	h->ip.ttl--;
-	rewrite(skb, proto, &is, &c.to);
+	if (!same(&p.flow, &w.to))
+		rewrite(skb, h, p.proto, &p.flow, &w.to);
 	skb->mark = 0;
-	if (r->dev != vxlan)
-		return bpf_redirect_peer(r->dev, 0);
+	if (w.hop.dev != vxlan)
+		return bpf_redirect_peer(w.hop.dev, 0);
 	return host_end ? encapsulate(skb) : bpf_redirect(vxlan, 0);
 }
 
@@ -83,6 +149,8 @@ int shoal_fast(struct __sk_buff *skb)
 			return encapsulate(skb);
 		if (skb->mark == RECEIVED) {
 			set_crossing(false);
+			if (!restore_macs(skb))
+				return TC_ACT_SHOT; // never: it had these headers
 			received = true;
 			from = vxlan;
 		}

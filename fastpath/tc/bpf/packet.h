@@ -13,7 +13,8 @@
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
 
-const volatile __u32 hold; // jiffies that an answer of the kernel is kept for
+const volatile __u32 hold;   // jiffies that an answer of the kernel is kept for
+const volatile __u64 cookie; // of the namespace: all networks share the maps
 
 struct headers {
 	struct ethhdr eth;
@@ -29,6 +30,31 @@ struct flow {
 	__be16 sport, dport;
 };
 
+// Flags of TCP.
+#define FIN 0x01
+#define SYN 0x02
+#define RST 0x04
+#define ACK 0x10
+
+// packet is what decides a packet's way.
+struct packet {
+	__u64 now; // jiffies
+	struct flow flow;
+	__u32 from; // device
+	__u32 size; // see wire_size
+	__u16 node; // that sent it, if it came by VXLAN
+	__u8 proto;
+	__u8 flags; // of TCP
+	bool has_data;
+};
+
+// hop is where a route leads.
+struct hop {
+	__u32 dev;
+	__u32 mtu;     // 0: the neighbour is unknown, so nothing fits
+	__u32 macs[3]; // as in an Ethernet header
+};
+
 #define AT(field) offsetof(struct headers, field)
 
 // first returns a packet's beginning, or NULL if fewer than size bytes of it are in one piece.
@@ -41,6 +67,17 @@ static __always_inline void *first(struct __sk_buff *skb, __u32 size)
 		     : "r"(skb), "i"(offsetof(struct __sk_buff, data)), "i"(offsetof(struct __sk_buff, data_end))
 		     : "memory");
 	return data + size > end ? NULL : data;
+}
+
+// WORD is 32 bits of a packet. The compiler would read and write them in halves, because it knows
+// that headers aren't aligned.
+#define WORD(start, offset) (*(__u32 *)((void *)(start) + (offset)))
+
+static __always_inline void copy_words(void *to, const void *from, int size)
+{
+#pragma unroll
+	for (int i = 0; i < size; i += 4)
+		WORD(to, i) = WORD(from, i);
 }
 
 // PLAIN tells whether an IPv4 header has no options and is no fragment's.
@@ -58,39 +95,53 @@ static __always_inline __u32 wire_size(struct __sk_buff *skb, const struct heade
 // ip_checksum is that of RFC 1071 over a header without options: 0 if the header has it.
 static __always_inline __u16 ip_checksum(const void *ip)
 {
-	const __u16 *words = ip;
-	__u32 sum = 0;
+	__u64 sum = 0;
 #pragma unroll
-	for (int i = 0; i < sizeof(struct iphdr) / 2; i++)
-		sum += words[i];
+	for (int i = 0; i < sizeof(struct iphdr); i += 4)
+		sum += WORD(ip, i);
+	sum = (sum & 0xffff) + (sum >> 16);
 	sum = (sum & 0xffff) + (sum >> 16);
 	return ~(sum + (sum >> 16));
 }
 
-// rewrite changes a packet's addresses and ports.
-static __always_inline void rewrite(struct __sk_buff *skb, __u8 proto, const struct flow *f, const struct flow *to)
+// changed returns a checksum after 32 bits of its data have changed (RFC 1624).
+static __always_inline __u16 changed(__u16 check, __u32 from, __u32 to)
 {
-	// A UDP checksum of 0 means none, and must stay so.
+	__u32 sum = (__u16)~check + (~from >> 16) + (~from & 0xffff) + (to >> 16) + (to & 0xffff);
+	sum = (sum & 0xffff) + (sum >> 16);
+	return ~(sum + (sum >> 16));
+}
+
+// rewrite changes a packet's addresses and ports. h is invalid afterwards.
+static __always_inline void rewrite(struct __sk_buff *skb, struct headers *h, __u8 proto, const struct flow *f, const struct flow *to)
+{
+	h->ip.check = changed(changed(h->ip.check, f->src, to->src), f->dst, to->dst);
+	WORD(h, AT(ip.saddr)) = to->src;
+	WORD(h, AT(ip.daddr)) = to->dst;
+	h->tcp.source = to->sport;
+	h->tcp.dest = to->dport;
+	// Only the kernel knows what a device will add to this checksum. UDP's 0 means none, and must stay.
 	__u32 sum = proto == IPPROTO_TCP ? AT(tcp.check) : AT(udp.check);
 	__u64 flags = proto == IPPROTO_TCP ? 0 : BPF_F_MARK_MANGLED_0;
-	if (f->src != to->src) {
+	if (f->src != to->src)
 		bpf_l4_csum_replace(skb, sum, f->src, to->src, flags | BPF_F_PSEUDO_HDR | 4);
-		bpf_l3_csum_replace(skb, AT(ip.check), f->src, to->src, 4);
-		bpf_skb_store_bytes(skb, AT(ip.saddr), &to->src, 4, 0);
-	}
-	if (f->dst != to->dst) {
+	if (f->dst != to->dst)
 		bpf_l4_csum_replace(skb, sum, f->dst, to->dst, flags | BPF_F_PSEUDO_HDR | 4);
-		bpf_l3_csum_replace(skb, AT(ip.check), f->dst, to->dst, 4);
-		bpf_skb_store_bytes(skb, AT(ip.daddr), &to->dst, 4, 0);
-	}
-	if (f->sport != to->sport) {
-		bpf_l4_csum_replace(skb, sum, f->sport, to->sport, flags | 2);
-		bpf_skb_store_bytes(skb, AT(tcp.source), &to->sport, 2, 0);
-	}
-	if (f->dport != to->dport) {
-		bpf_l4_csum_replace(skb, sum, f->dport, to->dport, flags | 2);
-		bpf_skb_store_bytes(skb, AT(tcp.dest), &to->dport, 2, 0);
-	}
+	if (f->sport != to->sport || f->dport != to->dport)
+		bpf_l4_csum_replace(skb, sum, (__u32)f->sport << 16 | f->dport, (__u32)to->sport << 16 | to->dport, flags | 4);
+}
+
+static __always_inline struct flow reversed(const struct flow *f)
+{
+	return (struct flow){f->dst, f->src, f->dport, f->sport};
+}
+
+// hash_of hashes a flow of this network. The upper bits are the best.
+static __always_inline __u32 hash_of(const struct flow *f)
+{
+	const __u64 golden = 0x9e3779b97f4a7c15;
+	__u64 h = ((__u64)f->src << 32 | f->dst) * golden;
+	return (h ^ h >> 32 ^ cookie << 32 ^ (__u32)f->sport << 16 ^ f->dport) * golden >> 32;
 }
 
 static __always_inline int same(const struct flow *a, const struct flow *b)

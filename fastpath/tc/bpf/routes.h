@@ -3,8 +3,6 @@
 
 #include "packet.h"
 
-const volatile __u64 cookie; // of the namespace: all networks share the map
-
 #define AF_INET 2
 #define FIB_LOOKUP_TBID (1 << 3) // BPF_FIB_LOOKUP_TBID; older kernels than 6.5 find no route with it
 #define ROUTES_BITS 11
@@ -14,9 +12,7 @@ struct route {
 	__u64 until; // jiffies; 64 bits never come round
 	__be32 dst;
 	__u32 table;
-	__u32 dev;
-	__u16 mtu; // 0: the neighbour is unknown, so nothing fits
-	__u16 macs[ETH_ALEN]; // as in an Ethernet header
+	struct hop hop;
 };
 
 // Addresses that share a place displace each other.
@@ -29,13 +25,15 @@ struct {
 
 // route_to returns the route to an address in a table (0: the main table), or NULL if there is none.
 // The result is valid until the next call.
-static __always_inline const struct route *route_to(struct __sk_buff *skb, __be32 dst, __u32 table)
+static __always_inline const struct hop *route_to(struct __sk_buff *skb, __be32 dst, __u32 table)
 {
 	__u32 place = (bpf_ntohl(dst) + (table << 16) + ((__u32)cookie << 8)) * 0x9e3779b1 >> (32 - ROUTES_BITS);
 	struct route *r = bpf_map_lookup_elem(&routes, &place);
 	__u64 now = bpf_jiffies64();
-	if (!r || (r->cookie == cookie && r->dst == dst && r->table == table && now < r->until))
-		return r;
+	if (!r)
+		return NULL;
+	if (r->cookie == cookie && r->dst == dst && r->table == table && now < r->until)
+		return &r->hop;
 
 	// With a length the lookup returns the route's MTU.
 	struct bpf_fib_lookup q = {.family = AF_INET, .ifindex = skb->ifindex, .ipv4_dst = dst, .tot_len = sizeof(struct iphdr)};
@@ -43,8 +41,8 @@ static __always_inline const struct route *route_to(struct __sk_buff *skb, __be3
 	long rc = bpf_fib_lookup(skb, &q, sizeof(q), table ? BPF_FIB_LOOKUP_DIRECT | FIB_LOOKUP_TBID : 0);
 	if (rc != BPF_FIB_LKUP_RET_SUCCESS && rc != BPF_FIB_LKUP_RET_NO_NEIGH)
 		return NULL;
-	*r = (struct route){.cookie = cookie, .until = now + hold, .dst = dst, .table = table, .dev = q.ifindex, .mtu = rc ? 0 : q.mtu_result};
-	__builtin_memcpy(r->macs, q.dmac, ETH_ALEN);
-	__builtin_memcpy(r->macs + ETH_ALEN / 2, q.smac, ETH_ALEN);
-	return r;
+	*r = (struct route){.cookie = cookie, .until = now + (rc ? 1 : hold), .dst = dst, .table = table, .hop = {q.ifindex, rc ? 0 : q.mtu_result}};
+	__builtin_memcpy(r->hop.macs, q.dmac, ETH_ALEN);
+	__builtin_memcpy((__u16 *)r->hop.macs + ETH_ALEN / 2, q.smac, ETH_ALEN);
+	return &r->hop;
 }
