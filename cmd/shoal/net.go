@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -20,7 +19,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -171,11 +169,8 @@ restarted, and connections over their other networks continue.`,
 			if err != nil {
 				return err
 			}
-			return c.rewired(cmd.Context(), resp.Msg.GetService().GetId(), resp.Msg.GetTask().GetId(), func(t *shoalv1.Task) bool {
-				return slices.ContainsFunc(t.Attachments, func(a *shoalv1.Attachment) bool {
-					return a.Network == nets[0].Id && a.Joined <= t.GetStatus().GetWired()
-				})
-			})
+			defer c.progress("Waiting for the nodes")()
+			return unconfirmed(c.api().AwaitConnected(cmd.Context(), nets[0].Id, resp.Msg))
 		}}
 	cmd.Flags().StringSliceVar(&req.Aliases, "alias", nil, "add a network-scoped alias (repeatable)")
 	cmd.Flags().StringSliceVar(&req.Addrs, "ip", nil, "address of the task on the network, or virtual IP of the service (default: a free one)")
@@ -195,44 +190,20 @@ func (c *cli) netDisconnect() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.rewired(cmd.Context(), resp.Msg.GetService().GetId(), resp.Msg.GetTask().GetId(), func(t *shoalv1.Task) bool {
-				return !slices.ContainsFunc(t.Attachments, func(a *shoalv1.Attachment) bool { return a.Network == nets[0].Id })
-			})
+			defer c.progress("Waiting for the nodes")()
+			return unconfirmed(c.api().AwaitDisconnected(cmd.Context(), nets[0].Id, resp.Msg))
 		}}
 	cmd.Flags().BoolP("force", "f", false, "accepted for compatibility with Docker")
 	_ = cmd.Flags().MarkHidden("force")
 	return cmd
 }
 
-// rewired waits until the tasks of a service, or one task, are as a connect or
-// disconnect wants them: of an ID, since what was typed may be the name of the one and
-// the beginning of the other's. A manager of an older version may give neither.
-func (c *cli) rewired(ctx context.Context, service, task string, done func(*shoalv1.Task) bool) error {
-	req := &shoalv1.WatchRequest{Services: []string{service}}
-	switch {
-	case task != "":
-		req = &shoalv1.WatchRequest{Tasks: []string{task}}
-	case service == "":
-		return nil
+// unconfirmed gives client.ErrUnconfirmed the exit status of a change that is still under way.
+func unconfirmed(err error) error {
+	if errors.Is(err, client.ErrUnconfirmed) {
+		return pending("%v", err)
 	}
-	defer c.progress("Waiting for the nodes")()
-	watch := c.api().Watch(req)
-	defer watch.Close()
-	for limit := time.Now().Add(20 * time.Second); time.Now().Before(limit); {
-		now, err := watch.Next(ctx)
-		if client.IsRetryable(err) && sleep.For(ctx, 200*time.Millisecond) {
-			continue // the managers will answer again
-		}
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(now.GetTasks(), func(t *shoalv1.Task) bool {
-			return t.Desired == spec.DesiredRunning && !ended(t) && t.Node != "" && !done(t)
-		}) {
-			return nil
-		}
-	}
-	return pending("timed out: the change was made, but not every node has confirmed it: see 'shoal ps' and 'shoal doctor'")
+	return err
 }
 
 func (c *cli) netPrune() *cobra.Command {

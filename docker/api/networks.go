@@ -198,7 +198,11 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 			req.Addrs = append(req.Addrs, c.IPv6Address.String())
 		}
 	}
-	if _, err := s.c.Control.ConnectNetwork(r.Context(), connect.NewRequest(req)); err != nil {
+	resp, err := s.c.Control.ConnectNetwork(r.Context(), connect.NewRequest(req))
+	if err != nil {
+		return err
+	}
+	if err := s.c.AwaitConnected(r.Context(), n.Id, resp.Msg); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)
@@ -214,7 +218,11 @@ func (s *Server) networkDisconnect(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return err
 	}
-	if _, err := s.c.Control.DisconnectNetwork(r.Context(), connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: n.Id, Target: in.Container})); err != nil {
+	resp, err := s.c.Control.DisconnectNetwork(r.Context(), connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: n.Id, Target: in.Container}))
+	if err != nil {
+		return err
+	}
+	if err := s.c.AwaitDisconnected(r.Context(), n.Id, resp.Msg); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)
