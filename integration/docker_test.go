@@ -259,13 +259,14 @@ configs: {site: {file: ./pw}}
 		t.Errorf("import without --apply: %s", out)
 	}
 	s.ok("node1", "shoal secret create pw %s", filepath.Join(dir, "pw"))
-	if r := s.on("node1", "shoal", "import", "--from", "unix://"+engine, "--apply", "-d"); r.code != 1 || !strings.Contains(r.err, "3 objects were skipped") {
+	if r := s.on("node1", "shoal", "import", "--from", "unix://"+engine, "--apply", "-d"); r.code != 1 || !strings.Contains(r.err, "1 object was skipped") || !strings.Contains(r.err, "skipped service gpu") {
 		t.Errorf("import --apply: exit status %d: %s", r.code, r.err)
 	}
 	docker("map[disk:ssd zone:a]", "node", "inspect", "--format", "{{.Spec.Labels}}", "node1")
 	docker("golang", "config", "inspect", "--format", "{{.Spec.Templating.Name}}", "tmpl")
 	docker("[{volume data /data", "service", "inspect", "--format", "{{.Spec.TaskTemplate.ContainerSpec.Mounts}}", "db")
-	s.ok("node1", "shoal svc rm db plain")
+	docker("encrypted", "network", "inspect", "--format", "{{.Options}}", "dark")
+	s.ok("node1", "shoal svc rm db plain hidden")
 	s.ok("node1", "shoal stack rm shop")
 
 	if out, err := in(1, "", "service", "ls"); err == nil || !strings.Contains(out, "not a swarm manager") {

@@ -60,6 +60,9 @@ secrets or the data of volumes.`,
 			err = c.applyPlan(cmd.Context(), plan, detach, quiet)
 			if err == nil && len(skipped) > 0 {
 				err = fmt.Errorf("%d objects were skipped: see the warnings above", len(skipped))
+				if len(skipped) == 1 {
+					err = errors.New("1 object was skipped: see the warning above")
+				}
 			}
 			return err
 		}}
