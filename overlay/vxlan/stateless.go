@@ -23,8 +23,9 @@ const (
 // pass. They stay out of conntrack, in case the task turns it on: it would not see them as a pair.
 func statelessRedirect(port uint16) nft.Ruleset {
 	server := &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: overlay.DNSAddr.AsSlice()}
-	rules := []nft.Rule{r(nft.OIFNot("lo"), nft.Accept)}
-	rules = append(rules, changePort(nft.Of(nft.LoadDst(false, 1), server), atDestPort, 53, port)...)
+	// Every packet of the task passes here. Each rule begins with an address, which the kernel
+	// compares without a function call.
+	rules := changePort(nft.Of(nft.LoadDst(false, 1), server), atDestPort, 53, port)
 	rules = append(rules, changePort(nft.Of(nft.LoadSrc(false, 1), server), atSourcePort, port, 53)...)
 	return nft.Ruleset{Family: redirectTable.Family, Name: redirectTable.Name, Chains: []nft.Chain{nft.At(reserved.DNSPorts, rules...)}}
 }
