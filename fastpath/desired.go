@@ -1,9 +1,9 @@
 // Package fastpath has packets of established connections pass a network's
 // namespace without its rules, routing and connection tracking.
 //
-// The kernel's connection tracking remains the only table of connections: a program on each
+// The kernel's connection tracking remains the table of connections: a program on each
 // device of the namespace looks a packet's connection up, translates addresses as nftables would,
-// and hands the packet to the device that the routes name. So there is no state to keep in step.
+// and hands the packet to the device that the routes name. So this plane keeps no routes or backends.
 // What the rules haven't let through in both directions takes the long way, as does each packet
 // that begins a connection.
 //

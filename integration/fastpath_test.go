@@ -1,9 +1,13 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -115,4 +119,48 @@ func TestHostBypass(t *testing.T) {
 	s.whoami("db", 1, "--network app --allow-from web")
 	expect(false)
 	line.say("with rules")
+}
+
+// TestBusyNetwork: connections that take the shortcuts of a busy network are balanced in turn. None
+// fails when an agent is killed, or when the network gets rules and loses them.
+func TestBusyNetwork(t *testing.T) {
+	onlyNative(t)
+	t.Parallel()
+	s := own(t, "busy", lab.Options{Nodes: 2})
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 2, "--network app --constraint node.name==node2")
+	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")
+	if l := s.inTask("c1", "-n 2000 http://web/"); l.Failed > 0 || !slices.Equal(slices.Collect(maps.Values(l.Hosts)), []int{1000, 1000}) {
+		t.Errorf("2,000 connections to two replicas: %+v", l)
+	}
+	changed := make(chan struct{})
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer close(changed)
+	for range 2 { // one runs while the other starts
+		clients.Go(func() {
+			for {
+				select {
+				case <-changed:
+					return
+				default:
+				}
+				if l := s.inTask("c1", "-n 1500 http://web/"); l.Failed > 0 {
+					t.Errorf("during the changes: %+v", l)
+				}
+			}
+		})
+	}
+	for range 2 {
+		s.whoami("db", 1, "--network app --allow-from web")
+		s.ok("node1", "shoal svc rm db")
+		if l := s.inTask("c1", "-n 500 http://web/"); l.Failed > 0 {
+			t.Errorf("without rules: %+v", l)
+		}
+	}
+	if err := errors.Join(s.KillAgent("node2"), s.Start(t.Context(), "node2")); err != nil {
+		t.Fatal(err)
+	}
+	s.ok("node1", "shoal svc scale web=3")
+	s.ok("node1", "shoal svc update --allow-from-add app:80 web")
 }

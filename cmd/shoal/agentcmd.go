@@ -222,6 +222,13 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		return err
 	}
 	cfg.FastPath, cfg.FastPathReason = pickFastPath(fastPath, notices, cfg.Log)
+	if fast, ok := cfg.FastPath.(*tc.Dataplane); ok {
+		defer func() {
+			if err := fast.Close(); err != nil {
+				cfg.Log.Warn("can't close the fast path", "err", err)
+			}
+		}()
+	}
 	dp := vxlan.New(vxlan.Config{Instance: cfg.Instance, FastPath: cfg.FastPath != nil, Log: cfg.Log, Notices: notices})
 	cfg.Overlay = dp
 	cfg.WatchKernel, cfg.Drops = dp.Watch, dp.Drops

@@ -78,7 +78,7 @@ func entryOf(client, server net.Conn) string {
 
 const fiveDays = 5 * 24 * 3600
 
-// TestShortConnections: the rules see each connection's SYNs and little else. However it ends, its
+// TestShortConnections: the client's node sees each connection's SYNs and little else. However it ends, its
 // entries end soon.
 func TestShortConnections(t *testing.T) {
 	c := buildBusy(t)
@@ -96,15 +96,16 @@ func TestShortConnections(t *testing.T) {
 		},
 	} {
 		const n = 40
-		before := c.count("net1", "passed") + c.count("net2", "passed")
+		atClient, atServer := c.count("net1", "passed"), c.count("net2", "passed")
 		for i := range n {
 			client, server := c.connect([]string{addrB, addrVIP}[i%2])
 			c.send(client, server, 100)
 			c.send(server, client, 3000)
 			end(client, server)
 		}
-		if seen := c.count("net1", "passed") + c.count("net2", "passed") - before; seen < 4*n || seen > 5*n {
-			t.Errorf("%s: the rules of two nodes saw %d packets of %d connections", name, seen, n)
+		atClient, atServer = c.count("net1", "passed")-atClient, c.count("net2", "passed")-atServer
+		if atClient < 2*n || atClient+atServer > 5*n {
+			t.Errorf("%s: the two nodes' rules saw %d and %d packets of %d connections", name, atClient, atServer, n)
 		}
 		c.kept("", 0, 120)
 	}

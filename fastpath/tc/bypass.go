@@ -160,11 +160,14 @@ func (d *Dataplane) attachUnderlay(u underlay) error {
 		}
 		d.attached.links = append(d.attached.links, l)
 	}
+	if err := d.watchVisits(); err != nil {
+		return errors.Join(err, d.attached.close())
+	}
 	d.attached.to = u
 	return nil
 }
 
-// forgetPeers ends a network's bypass.
+// forgetPeers ends a network's bypass, and with it its visits.
 func (d *Dataplane) forgetPeers(vni uint32, jiffy time.Duration) error {
 	peers := d.maps["peers"]
 	if peers == nil {
@@ -190,8 +193,9 @@ func (d *Dataplane) forgetPeers(vni uint32, jiffy time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("end the host bypass: %w", err)
 	}
-	if len(keys) > 0 {
-		time.Sleep(2 * jiffy) // each CPU keeps its copy of a peer for a jiffy
+	if len(keys) == 0 {
+		return nil
 	}
-	return nil
+	time.Sleep(2 * jiffy) // each CPU keeps its copy of a peer for a jiffy
+	return d.visits.sweep(true)
 }

@@ -24,8 +24,8 @@
 //
 // # Short connections
 //
-// Most packets of a short connection open or close it. So if a network has more than ten new
-// connections in a tenth of a second, the rules see only the two SYNs of the further ones. They still
+// Most packets of a short connection open or close it. So while a network has more than ten new
+// connections in a tenth of a second, the rules see only the two SYNs of most. They still
 // accept, balance and translate each connection. The program follows it from there, and sets its
 // entry's time as conntrack would. The entry's state stays SYN_RECV. From this state conntrack can
 // take over with any packet, so the program can be removed at any time.
@@ -49,6 +49,18 @@
 // The bypass decides nothing. For each other node and network, it repeats for a tenth of a second
 // what the kernel did with a packet. If the host's firewall drops VXLAN, IPsec encrypts it, or a route
 // leads it to another device, shoal_learn sees no packet, and there is nothing to repeat.
+//
+// # Visits
+//
+// The server's node translates nothing for a connection from another node's task. When the rules of a
+// busy network have accepted one, further ones from that client to that port are visits for a tenth of
+// a second. None of their packets meets the rules or conntrack on that node. The program notes in an
+// array how far each visit is.
+//
+// Rules of services need to know which side is the client. So the agent gives a
+// visit an entry in conntrack after one to two seconds, and before the bypass ends. Only a SYN that
+// came by the bypass begins a visit, so none begins without an agent. Visits of a killed agent
+// continue. Conntrack picks them up later, and takes the side that speaks first for the client.
 //
 // # Who owns it
 //

@@ -86,6 +86,34 @@ type fastRoute struct {
 	_ [4]byte
 }
 
+type fastVisit struct {
+	_      structs.HostLayout
+	Cookie uint64
+	Until  uint64
+	Flow   struct {
+		_     structs.HostLayout
+		Src   uint32
+		Dst   uint32
+		Sport uint16
+		Dport uint16
+	}
+	State uint32
+}
+
+type fastWelcome struct {
+	_      structs.HostLayout
+	Cookie uint64
+	Until  uint64
+	Flow   struct {
+		_     structs.HostLayout
+		Src   uint32
+		Dst   uint32
+		Sport uint16
+		Dport uint16
+	}
+	_ [4]byte
+}
+
 // Names of all BPF objects in the ELF.
 //
 // Used for safe lookups in a Collection or CollectionSpec.
@@ -98,6 +126,8 @@ const (
 	fastMapRecent        = "recent"
 	fastMapRoutes        = "routes"
 	fastMapStirred       = "stirred"
+	fastMapVisits        = "visits"
+	fastMapWelcomes      = "welcomes"
 	fastProgShoalCross   = "shoal_cross"
 	fastProgShoalFast    = "shoal_fast"
 	fastProgShoalLearn   = "shoal_learn"
@@ -184,6 +214,8 @@ type fastMapSpecs struct {
 	Recent   *ebpf.MapSpec `ebpf:"recent"`
 	Routes   *ebpf.MapSpec `ebpf:"routes"`
 	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
+	Visits   *ebpf.MapSpec `ebpf:"visits"`
+	Welcomes *ebpf.MapSpec `ebpf:"welcomes"`
 }
 
 // fastVariableSpecs contains global variables before they are loaded into the kernel.
@@ -238,6 +270,8 @@ type fastMaps struct {
 	Recent   *ebpf.Map `ebpf:"recent"`
 	Routes   *ebpf.Map `ebpf:"routes"`
 	Stirred  *ebpf.Map `ebpf:"stirred"`
+	Visits   *ebpf.Map `ebpf:"visits"`
+	Welcomes *ebpf.Map `ebpf:"welcomes"`
 }
 
 func (m *fastMaps) Close() error {
@@ -250,6 +284,8 @@ func (m *fastMaps) Close() error {
 		m.Recent,
 		m.Routes,
 		m.Stirred,
+		m.Visits,
+		m.Welcomes,
 	)
 }
 

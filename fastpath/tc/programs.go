@@ -164,7 +164,7 @@ func (ps *programs) load(name string) error {
 		return err
 	}
 	defer all.Close()
-	for _, m := range []string{"routes", "recent", "stirred", "fins", "peers", "copies", "crossing", "paused"} {
+	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "peers", "copies", "crossing", "paused"} {
 		if ps.maps[m] == nil {
 			ps.maps[m] = all.DetachMap(m)
 		}

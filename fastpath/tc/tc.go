@@ -41,6 +41,7 @@ type Dataplane struct {
 	read     map[string]reading   // by namespace
 	host     host
 	attached attached
+	visits   visits
 }
 
 // reading is what was last read of a namespace.
@@ -55,15 +56,16 @@ const sweepPeriod = 20 * time.Second
 
 // New returns a Dataplane. Whether the kernel can do it is told by [Probe].
 func New(cfg Config) *Dataplane {
-	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}}
+	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{},
+		visits: visits{networks: map[string]visited{}}}
 }
 
-// Close ends the host bypass, as the end of the process does. The programs on Shoal's own devices
-// stay. The Dataplane can be used again.
+// Close ends the host bypass, and hands its connections over to conntrack. The programs on Shoal's
+// own devices stay. The Dataplane can be used again.
 func (d *Dataplane) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	err := d.attached.close()
+	err := errors.Join(d.attached.close(), d.visits.close())
 	for _, m := range d.maps {
 		err = errors.Join(err, m.Close())
 	}
@@ -139,12 +141,14 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 		}
 		have := fastpath.Network{Netns: w.Netns, Name: w.Name, Absent: r.place.vxlan == 0}
 		if !have.Absent {
+			d.visits.networks[w.Netns] = visited{r.place.cookie, r.place.openMS / 1000, r.place.halfClosedMS / 1000}
 			have.Fault = d.plan(w, r.place).fault()
 			have.Fast = w.Fast && have.Fault == ""
 		}
 		out.Networks = append(out.Networks, have)
 	}
 	maps.DeleteFunc(d.read, func(ns string, _ reading) bool { return !known[ns] })
+	maps.DeleteFunc(d.visits.networks, func(ns string, _ visited) bool { return !known[ns] })
 	return out, nil
 }
 

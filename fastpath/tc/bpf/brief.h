@@ -3,7 +3,7 @@
 
 #include "conntrack.h"
 
-const volatile __u32 calm; // so many connections of each hold are left to conntrack
+const volatile __u32 calm; // a network with more new connections in a hold is busy
 
 #define BRIEF_MS 1000    // an open connection that is older goes back to conntrack
 #define REPEATS_MS 30000 // a closed connection that repeats a lost packet; as conntrack's LAST_ACK
@@ -24,18 +24,20 @@ struct {
 // The network's new connections. CPUs may miss each other's counts.
 static __u64 counting_until;
 static __u32 opened;
+static bool was_busy; // in the last hold
 
 // busy counts a new connection, and tells whether there are many.
 static __always_inline bool busy(__u64 now)
 {
 	if (now >= counting_until) {
+		was_busy = opened > calm && now < counting_until + hold;
 		counting_until = now + hold;
 		opened = 0;
 	}
-	if (opened >= calm)
-		return true;
-	opened++;
-	return false;
+	if (opened <= calm)
+		opened++;
+	// The first of each hold stays with conntrack, so that 'shoal flows' remembers it for two minutes.
+	return opened > calm || (was_busy && opened > 1);
 }
 
 // after_syn_ack tells whether the server's SYN is the last packet that conntrack has seen.

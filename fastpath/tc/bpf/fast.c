@@ -6,6 +6,7 @@
 #include "packet.h"
 #include "recent.h"
 #include "routes.h"
+#include "visits.h"
 
 char __license[] SEC("license") = "GPL"; // bpf_skb_ct_lookup asks for it
 
@@ -61,7 +62,11 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 			if (!back || !back->mtu)
 				return false;
 		}
-		return routed(skb, p, c, w) && follow(ct, c, p);
+		if (!routed(skb, p, c, w) || !follow(ct, c, p))
+			return false;
+		if (!c->assured && p->bypassed && !c->mark && same(&c->to, &p->flow))
+			welcome(p);
+		return true;
 	}
 	if (p->flags & (FIN | RST)) {
 		struct flow answer = reversed(&c->to);
@@ -89,6 +94,11 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 	bool foreign = back->dev != p->from;
 	if (foreign && (p->from != vxlan || back->dev != way_out || !p->node))
 		return false;
+	if (host_end && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(p, p->from == vxlan)) {
+		if (p->flags == SYN)
+			busy(p->now);
+		return routed(skb, p, &(struct tracked){.to = p->flow, .answered = true}, w);
+	}
 	struct flow key = foreign ? reversed(&p->flow) : p->flow;
 	struct tracked c;
 	struct nf_conn *ct = look_up(skb, &key, p->proto, &c);
@@ -101,7 +111,7 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 
 // forward passes on a packet that came by device from, or returns TC_ACT_UNSPEC if the packet has to
 // meet the rules.
-static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u32 from)
+static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u32 from, bool bypassed)
 {
 	if (!PLAIN(h->ip) || h->ip.ttl <= 1 || bpf_ntohs(h->ip.tot_len) != skb->len - ETH_HLEN || skb->vlan_present)
 		return TC_ACT_UNSPEC;
@@ -112,6 +122,7 @@ static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u
 		.size = wire_size(skb, h),
 		.node = h->eth.h_source[4] << 8 | h->eth.h_source[5],
 		.proto = h->ip.protocol,
+		.bypassed = bypassed,
 	};
 	if (p.proto == IPPROTO_TCP) {
 		p.flags = ((__u8 *)&h->tcp)[13] & (FIN | SYN | RST | ACK);
@@ -167,7 +178,7 @@ int shoal_fast(struct __sk_buff *skb)
 		if (h) {
 			if (host_end && from == vxlan && !received)
 				heard(h);
-			verdict = forward(skb, h, from);
+			verdict = forward(skb, h, from, received);
 		}
 	}
 	return received && verdict == TC_ACT_UNSPEC ? bpf_redirect(vxlan, BPF_F_INGRESS) : verdict;

@@ -46,6 +46,7 @@ struct packet {
 	__u8 proto;
 	__u8 flags; // of TCP
 	bool has_data;
+	bool bypassed; // it came by the host bypass, so an agent runs
 };
 
 // hop is where a route leads.
@@ -142,6 +143,13 @@ static __always_inline __u32 hash_of(const struct flow *f)
 	const __u64 golden = 0x9e3779b97f4a7c15;
 	__u64 h = ((__u64)f->src << 32 | f->dst) * golden;
 	return (h ^ h >> 32 ^ cookie << 32 ^ (__u32)f->sport << 16 ^ f->dport) * golden >> 32;
+}
+
+// place_of returns a flow's element of an array that has 1 << bits.
+static __always_inline void *place_of(void *map, int bits, const struct flow *f)
+{
+	__u32 place = hash_of(f) >> (32 - bits);
+	return bpf_map_lookup_elem(map, &place);
 }
 
 static __always_inline int same(const struct flow *a, const struct flow *b)

@@ -36,12 +36,6 @@ struct {
 	__type(value, __u64);
 } stirred SEC(".maps");
 
-static __always_inline void *place_of(void *map, int bits, const struct flow *f)
-{
-	__u32 place = hash_of(f) >> (32 - bits);
-	return bpf_map_lookup_elem(map, &place);
-}
-
 // stir has a flow's next packets ask conntrack again.
 static __always_inline void stir(const struct flow *f, __u64 now)
 {

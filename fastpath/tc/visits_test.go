@@ -1,0 +1,159 @@
+package tc
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/shoalnet/shoal/internal/nl"
+)
+
+func TestVisitLayout(t *testing.T) {
+	var ours visit
+	var theirs fastVisit
+	if unsafe.Sizeof(ours) != unsafe.Sizeof(theirs) || unsafe.Offsetof(ours.flow) != unsafe.Offsetof(theirs.Flow) ||
+		unsafe.Offsetof(ours.state) != unsafe.Offsetof(theirs.State) {
+		t.Error("type visit differs from struct visit of bpf/visits.h")
+	}
+}
+
+func buildVisited(t *testing.T) (*cluster, *net.TCPListener) {
+	if !CanBypass() {
+		t.Skip("the kernel has no host bypass")
+	}
+	c := buildBusy(t)
+	return c, c.listen("b")
+}
+
+// call connects task a to l by the virtual IP.
+func (w world) call(l *net.TCPListener) (client, server *net.TCPConn, err error) {
+	err = nl.Do(w.prefix+"a", func() error {
+		c, err := net.DialTimeout("tcp4", addrVIP+":80", time.Minute)
+		client, _ = c.(*net.TCPConn)
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if server, err = l.AcceptTCP(); err != nil {
+		return nil, nil, err
+	}
+	_, _ = client.SetDeadline(time.Now().Add(time.Minute)), server.SetDeadline(time.Now().Add(time.Minute))
+	w.Cleanup(func() { _, _ = client.Close(), server.Close() })
+	return client, server, nil
+}
+
+// visit connects until a connection is a visit on the second node.
+func (c *cluster) visit(l *net.TCPListener) (client, server *net.TCPConn) {
+	c.Helper()
+	for start := time.Now(); time.Since(start) < 20*time.Second; {
+		client, server, err := c.call(l)
+		if err != nil {
+			c.Fatal(err)
+		}
+		port, all := portOf(client), c.nodes[1].visits.all
+		for i := range all {
+			if v := &all[i]; v.flow.sport == [2]byte{byte(port >> 8), byte(port)} && v.state.Load()&(visitInUse|visitDone) == visitInUse {
+				return client, server
+			}
+		}
+		c.reset(client, server)
+	}
+	c.Fatal("no connection becomes a visit")
+	return nil, nil
+}
+
+// TestVisits: the server's node sees few packets of a client's many connections, and remembers none
+// for long.
+func TestVisits(t *testing.T) {
+	c, l := buildVisited(t)
+	const n = 400
+	before := c.count("net2", "passed")
+	for i := range n {
+		client, server, err := c.call(l)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.send(client, server, 100)
+		c.send(server, client, 3000)
+		if i%2 == 0 {
+			c.reset(client, server)
+		} else {
+			c.finish(server, client)
+			c.finish(client, server)
+		}
+	}
+	if seen := c.count("net2", "passed") - before; seen > n {
+		t.Errorf("the rules saw %d packets of %d connections", seen, n)
+	}
+	if err := c.nodes[1].Close(); err != nil {
+		t.Fatal(err)
+	}
+	c.kept("", 0, 120)
+}
+
+// TestVisitsObeyRules: a new rule on the server's node stops a client that connects all the time.
+func TestVisitsObeyRules(t *testing.T) {
+	c, l := buildVisited(t)
+	c.visit(l)
+	c.sh(`ip netns exec @net2 nft add rule ip test forward tcp dport 80 reject with tcp reset`)
+	for start := time.Now(); ; {
+		client, server, err := c.call(l)
+		if err != nil {
+			if !strings.Contains(err.Error(), "refused") {
+				t.Fatal(err)
+			}
+			return
+		} else if time.Since(start) > 10*time.Second {
+			t.Fatal("the client still connects")
+		}
+		c.reset(client, server)
+	}
+}
+
+// TestVisitsAreHandedOver: conntrack learns of silent visits, and who their client is. So rules that
+// let a server only answer don't break them.
+func TestVisitsAreHandedOver(t *testing.T) {
+	for name, before := range map[string]func(c *cluster, open, halfClosed string){
+		"time passes": func(c *cluster, open, halfClosed string) {
+			c.kept(open, fiveDays-300, fiveDays)
+			c.kept(halfClosed, minHalfClosed-300, minHalfClosed)
+		},
+		"the fast path ends": func(*cluster, string, string) {},
+		"the agent ends": func(c *cluster, _, _ string) {
+			if err := c.nodes[1].Close(); err != nil {
+				c.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, l := buildVisited(t)
+			c.sh(`ip netns exec @net2 nft add rule ip test forward tcp sport 80 ct state new,invalid drop`)
+			client, server := c.visit(l)
+			c.send(client, server, 1<<20)
+			doneClient, doneServer := c.visit(l)
+			c.finish(doneClient, doneServer)
+			before(c, entryOf(client, server), entryOf(doneClient, doneServer))
+			c.fast = false
+			c.settle()
+			c.send(server, client, 1<<20)
+			c.send(doneServer, doneClient, 1<<20)
+			c.finish(server, client)
+			c.finish(client, server)
+			c.kept(entryOf(client, server)+" --state TIME_WAIT", 1, 120)
+		})
+	}
+}
+
+// TestVisitsWithoutPrograms: a visit continues if nobody hands it over.
+func TestVisitsWithoutPrograms(t *testing.T) {
+	c, l := buildVisited(t)
+	c.nodes[1].mu.Lock() // as if its agent was killed
+	defer c.nodes[1].mu.Unlock()
+	client, server := c.visit(l)
+	c.sh(`for dev in vx shpb out; do tc -n @net2 qdisc del dev $dev clsact; done`)
+	c.send(server, client, 1<<20)
+	c.send(client, server, 1<<20)
+}
