@@ -142,6 +142,9 @@ func (b *builder) defaultRoute(sb spec.Sandbox, v6 bool) (*network, netip.Addr, 
 	return nil, netip.Addr{}, false
 }
 
+// firstSourcePort is the lowest source port that a task's traffic leaves its node with.
+const firstSourcePort = 32768
+
 // port adds one published port, unless another has it.
 func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.AddrPort) bool {
 	o := Port{Addr: p.Addr, Published: p.Published, Protocol: p.Protocol, To: to, NAT: p.NAT}
@@ -155,7 +158,11 @@ func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.Ad
 	if node.Is6() != v6 {
 		node = netip.Addr{}
 	}
-	b.Add(HostTable{Name: TableName(b.v.Instance), Node: node, V6: v6})
+	host, _ := b.Get(hostTableKey{v6}).(HostTable)
+	if at := strings.Fields(host.HighAt); p.Published >= firstSourcePort && p.Addr.IsValid() && !p.Addr.IsLoopback() && !slices.Contains(at, p.Addr.String()) {
+		host.HighAt = strings.Join(slices.Sorted(slices.Values(append(at, p.Addr.String()))), " ")
+	}
+	b.Add(HostTable{Name: TableName(b.v.Instance), Node: node, V6: v6, HighAt: host.HighAt})
 	if !v6 {
 		b.Add(Localnet{n.dev})
 	}

@@ -57,6 +57,9 @@ type HostTable struct {
 	Node  netip.Addr
 	V6    bool
 	Fault string
+	// HighAt lists, with spaces between them, the addresses that have a published port of
+	// their own among the source ports of tasks' outgoing traffic.
+	HighAt string
 }
 
 // Localnet lets packets from 127.0.0.1 leave by a way out

@@ -280,6 +280,7 @@ func TestPortsAreNotTaken(t *testing.T) {
 	s.whoami("web", 1, "--network b -p 8140:9000/udp -p 40140:9000/udp")
 	s.whoami("loc", 1, "--network b --constraint node.name==node1 -p published=8141,target=9000,protocol=udp,mode=host")
 	under := s.addrOf("node1")
+	s.ok("node1", "shoal svc update --publish-add %s:40143:9000/udp web", under)
 	cases := []struct {
 		network, what string
 		port, ttl     int
@@ -294,6 +295,7 @@ func TestPortsAreNotTaken(t *testing.T) {
 		{"a", "control", 2377, 64, false},
 		{"a", "VXLAN", 4789, 64, false},
 		{"a", "a high port that is published later", 40142, 64, true},
+		{"a", "a high port that is published at one address", 40143, 64, true},
 	}
 	heard := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }
 	for i, x := range cases {

@@ -110,6 +110,16 @@ var (
 	masqElsewhere = nft.MasqHigh(2, true)
 )
 
+// portTakenAt is portTaken for ports that are published at one address.
+func (f fam) portTakenAt(a netip.Addr) nft.Rule {
+	return nft.Of(
+		&expr.Immediate{Register: reg(0), Data: a.AsSlice()},
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(f.words())},
+		nft.LoadTransport(reg(f.words()+1), 0, 2),
+		&expr.Lookup{SourceRegister: reg(0), DestRegister: reg(0), IsDestRegSet: true, SetName: mapAddrPorts},
+	)
+}
+
 // snatNode lets the server see this node.
 func (f fam) snatNode(node netip.Addr) nft.Rule {
 	if !node.IsValid() {
@@ -223,6 +233,11 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 	var post []nft.Rule
 	for _, p := range egress[f] {
 		post = append(post, r(nft.OIFNot(way), saddr(p), portTaken, masqElsewhere))
+		for at := range strings.FieldsSeq(o.HighAt) {
+			if a, err := netip.ParseAddr(at); err == nil {
+				post = append(post, r(nft.OIFNot(way), saddr(p), f.portTakenAt(a), masqElsewhere))
+			}
+		}
 	}
 	post = append(post,
 		r(nft.OIFNot(way), nft.Return),
