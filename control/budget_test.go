@@ -124,3 +124,41 @@ func TestReportsAreBounded(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestReportsDontBringANodeBack: reports that wait for their budget while the node is removed fail.
+func TestReportsDontBringANodeBack(t *testing.T) {
+	n, w := withWorker(t)
+	worker := n.as(w.node.ID, spec.RoleWorker)
+	var kept atomic.Int64
+	var removed atomic.Bool
+	var wg sync.WaitGroup
+	defer removed.Store(true)
+	for i := range 8 {
+		wg.Go(func() {
+			for k := 0; !removed.Load(); k++ {
+				r := &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9", ControlPort: 1, GossipPort: 2, Platform: fmt.Sprint(i, k)}
+				if _, err := worker.Report(t.Context(), connect.NewRequest(r)); err == nil {
+					kept.Add(1)
+				}
+			}
+		})
+	}
+	within(t, time.Minute, "the budget is spent", func() error {
+		if kept.Load() < reportBurst+reportRate {
+			return fmt.Errorf("%d reports", kept.Load())
+		}
+		return nil
+	})
+	remove := func() error {
+		_, err := n.ctl.RemoveNode(testCtx(t), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: w.node.ID, Force: true}))
+		return err
+	}
+	if err := remove(); err != nil {
+		t.Fatal(err)
+	}
+	removed.Store(true)
+	wg.Wait()
+	if err := remove(); connect.CodeOf(err) != connect.CodeNotFound {
+		t.Errorf("removing the node again: %v, want not found", err)
+	}
+}

@@ -100,6 +100,9 @@ type Manager struct {
 	fsm   *fsm
 	raft  *raft.Raft
 	store *store
+
+	removal sync.RWMutex // keeps removeNode and refreshNode apart
+
 	trans *transport
 
 	watching atomic.Int64 // streams of Watch

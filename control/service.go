@@ -491,7 +491,7 @@ func (s *service) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.R
 	}
 	// The state first: it can refuse. Raft's voters follow at once, or by
 	// keepVoters if this manager ends in between.
-	if _, err := s.m.Propose(ctx, state.Command{RemoveNode: &state.RemoveNode{Ref: n.ID, Force: req.Msg.Force}}); err != nil {
+	if err := s.m.removeNode(ctx, n.ID, req.Msg.Force); err != nil {
 		return nil, err
 	}
 	if n.Role == spec.RoleManager {
@@ -597,7 +597,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		if err := s.m.spend(ctx, r.Node); err != nil {
 			return nil, err
 		}
-		if _, err := s.m.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: now}}); err != nil {
+		if err := s.m.refreshNode(ctx, now); err != nil {
 			return nil, err
 		}
 	}
