@@ -615,6 +615,12 @@ func (l *Lab) KillAgent(node string) error {
 	for alive(n.PID) {
 		time.Sleep(time.Millisecond)
 	}
+	// Its socket accepts connections until its last thread has ended.
+	for limit := time.Now().Add(patience); time.Now().Before(limit); time.Sleep(time.Millisecond) {
+		if threads, _ := os.ReadDir("/proc/" + strconv.Itoa(n.PID) + "/task"); len(threads) <= 1 {
+			break
+		}
+	}
 	return l.change(func() error {
 		n.PID = 0
 		return nil
