@@ -271,21 +271,13 @@ func (w world) connectFromOnePort(l *net.TCPListener) (client, server *net.TCPCo
 	w.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{Port: 5000}, Deadline: time.Now().Add(20 * time.Second),
 		Control: func(_, _ string, c syscall.RawConn) error { return turnOn(c, unix.SOL_SOCKET, unix.SO_REUSEADDR) }}
-	err := nl.Do(w.prefix+"a", func() error {
-		for {
-			c, err := d.Dial("tcp4", addrVIP+":80")
-			if client, _ = c.(*net.TCPConn); !errors.Is(err, unix.EADDRNOTAVAIL) { // the last one awaits its last ACK
-				return err
-			}
+	for {
+		client, server, err := w.dial(d, addrVIP, l)
+		if err == nil {
+			return client, server
 		}
-	})
-	if err = errors.Join(err, l.SetDeadline(d.Deadline)); err != nil {
-		w.Fatal(err)
+		if !errors.Is(err, unix.EADDRNOTAVAIL) { // else the last one awaits its last ACK
+			w.Fatalf("connect to the replica whose turn it is: %v", err)
+		}
 	}
-	if server, err = l.AcceptTCP(); err != nil {
-		w.Fatalf("the replica whose turn it is: %v", err)
-	}
-	_, _ = client.SetDeadline(d.Deadline), server.SetDeadline(d.Deadline)
-	w.Cleanup(func() { _, _ = client.Close(), server.Close() })
-	return client, server
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -258,14 +257,8 @@ func TestClosedConnections(t *testing.T) {
 	for range 5 {
 		client, server := w.connect(addrVIP)
 		w.passesBy(client, server)
-		for _, ends := range [][2]*net.TCPConn{{client, server}, {server, client}} {
-			if err := ends[0].CloseWrite(); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := ends[1].Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-				t.Fatal(err)
-			}
-		}
+		w.finish(client, server)
+		w.finish(server, client)
 	}
 	for start := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		if out := w.sh(`ip netns exec @net1 conntrack -L -p tcp`); strings.Count(out, "TIME_WAIT") == 5 {

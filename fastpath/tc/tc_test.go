@@ -159,27 +159,28 @@ func (w world) connect(to string) (client, server *net.TCPConn) {
 		w.Fatal(err)
 	}
 	defer l.Close()
-	port := l.Addr().(*net.TCPAddr).Port
-	err = nl.Do(w.prefix+"a", func() error {
-		c, err := net.DialTCP("tcp4", nil, &net.TCPAddr{IP: net.ParseIP(to), Port: port})
-		client = c
-		return err
-	})
+	client, server, err = w.dial(net.Dialer{Deadline: time.Now().Add(time.Minute)}, to, l.(*net.TCPListener))
 	if err != nil {
 		w.Fatalf("connect to %s: %v", to, err)
 	}
-	c, err := l.Accept()
-	if err != nil {
-		w.Fatal(err)
-	}
-	server = c.(*net.TCPConn)
-	for _, c := range []*net.TCPConn{client, server} {
-		w.Cleanup(func() { c.Close() })
-		if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
-			w.Fatal(err)
-		}
-	}
 	return client, server
+}
+
+// dial connects task a to l by an address. Both ends keep the dialer's deadline.
+func (w world) dial(d net.Dialer, to string, l *net.TCPListener) (client, server *net.TCPConn, err error) {
+	err = nl.Do(w.prefix+"a", func() error {
+		c, err := d.Dial("tcp4", net.JoinHostPort(to, strconv.Itoa(l.Addr().(*net.TCPAddr).Port)))
+		client, _ = c.(*net.TCPConn)
+		return err
+	})
+	if err = errors.Join(err, l.SetDeadline(d.Deadline)); err != nil {
+		return nil, nil, err
+	}
+	if server, err = l.AcceptTCP(); err != nil {
+		return nil, nil, errors.Join(err, client.Close())
+	}
+	w.Cleanup(func() { _, _ = client.Close(), server.Close() })
+	return client, server, errors.Join(client.SetDeadline(d.Deadline), server.SetDeadline(d.Deadline))
 }
 
 // send sends random data from one end to the other, and checks that it arrives as it was.

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 	"unsafe"
-
-	"github.com/shoalnet/shoal/internal/nl"
 )
 
 func TestVisitLayout(t *testing.T) {
@@ -29,20 +27,7 @@ func buildVisited(t *testing.T) (*cluster, *net.TCPListener) {
 
 // call connects task a to l by the virtual IP.
 func (w world) call(l *net.TCPListener) (client, server *net.TCPConn, err error) {
-	err = nl.Do(w.prefix+"a", func() error {
-		c, err := net.DialTimeout("tcp4", addrVIP+":80", time.Minute)
-		client, _ = c.(*net.TCPConn)
-		return err
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	if server, err = l.AcceptTCP(); err != nil {
-		return nil, nil, err
-	}
-	_, _ = client.SetDeadline(time.Now().Add(time.Minute)), server.SetDeadline(time.Now().Add(time.Minute))
-	w.Cleanup(func() { _, _ = client.Close(), server.Close() })
-	return client, server, nil
+	return w.dial(net.Dialer{Deadline: time.Now().Add(time.Minute)}, addrVIP, l)
 }
 
 // visit connects until a connection is a visit on the second node.
