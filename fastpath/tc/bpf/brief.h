@@ -81,8 +81,8 @@ static __always_inline bool closing(struct nf_conn *ct, __u64 *fin, __u32 id, bo
 static __always_inline bool follow(struct nf_conn *ct, const struct tracked *c, const struct packet *p)
 {
 	struct flow original = c->reply ? reversed(&c->to) : p->flow;
-	__u32 hash = hash_of(&original), id = hash >> 1 | 1, place = hash >> (32 - FINS_BITS);
-	__u64 *fin = bpf_map_lookup_elem(&fins, &place);
+	__u32 id = hash_of(&original) >> 1 | 1;
+	__u64 *fin = place_of(&fins, FINS_BITS, &original);
 	if (!fin)
 		return false;
 	if (!c->assured) {
