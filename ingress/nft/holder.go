@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -39,6 +40,16 @@ func listeners(proto string) ([]listener, error) {
 	var out []listener
 	if proto == spec.SCTP {
 		return sctpListeners()
+	}
+	if proto == spec.TCP {
+		// For /proc/net/tcp the kernel walks the connections of all namespaces, closed ones too.
+		ls, err := nl.Listeners()
+		for _, l := range ls {
+			out = append(out, listener{l.At.Addr().Unmap(), l.At.Port(), strconv.FormatUint(uint64(l.Inode), 10)})
+		}
+		if !errors.Is(err, errors.ErrUnsupported) {
+			return out, err
+		}
 	}
 	state := map[string]string{spec.TCP: stateListen, spec.UDP: stateClose}[proto]
 	for _, file := range []string{proto, proto + "6"} {

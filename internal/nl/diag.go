@@ -183,14 +183,19 @@ var (
 // sources lists the local addresses of the sockets that a request is about, by a socket
 // that is there or, with nil, by one in the calling thread's namespace.
 func (r diagRequest) sources(by *vnl.SocketHandle) ([]netip.AddrPort, error) {
-	as, err := Dump(func() (as []netip.AddrPort, err error) { // perhaps more than once
+	return listSockets(r, by, diagSource)
+}
+
+// listSockets returns what read makes of each struct inet_diag_msg.
+func listSockets[T any](r diagRequest, by *vnl.SocketHandle, read func(msg []byte) T) ([]T, error) {
+	as, err := Dump(func() (as []T, err error) { // perhaps more than once
 		req := vnl.NewNetlinkRequest(vnl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
 		if by != nil {
 			req.Sockets = map[int]*vnl.SocketHandle{unix.NETLINK_INET_DIAG: by}
 		}
 		req.AddData(r)
 		err = req.ExecuteIter(unix.NETLINK_INET_DIAG, vnl.SOCK_DIAG_BY_FAMILY, func(msg []byte) bool {
-			as = append(as, diagSource(msg))
+			as = append(as, read(msg))
 			return true
 		})
 		return as, err
