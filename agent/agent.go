@@ -131,7 +131,8 @@ type Config struct {
 	// the reason in FastPathReason.
 	FastPath       fastpath.Dataplane
 	FastPathReason string
-	Policy         policy.Dataplane // nil: everything is allowed
+	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
+	Policy         policy.Dataplane         // nil: everything is allowed
 	// VIPReason says why VIP was chosen.
 	VIPReason string
 	// OpenProber opens a socket in the named namespace, by which other nodes are

@@ -131,7 +131,7 @@ func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.L
 	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: m.patience, Log: log})
 	m.byID = m.peer.NodesBy(m.controlAddr)
 	m.kept.log = log
-	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Policy: cfg.Policy,
+	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Sockets: cfg.Sockets, Policy: cfg.Policy,
 		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.passed(plane, p); m.observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.

@@ -56,6 +56,11 @@ func (m *member) traceNode(ctx context.Context) trace.Node {
 			n.Peers[a] = p.Name
 		}
 	}
+	if m.data.Sockets != nil {
+		if have, err := m.data.Sockets.Look(ctx); err == nil && have.Fault == "" {
+			n.InSocket = have.Balances
+		}
+	}
 	if m.cfg.VIP.Name() == "ipvs" {
 		if have, err := m.data.VIP.Look(ctx); err == nil {
 			backends := map[string][]netip.Addr{}

@@ -54,9 +54,10 @@ type Config struct {
 	Instance string // prefix of the names of kernel objects
 	Overlay  overlay.Dataplane
 	VIP      vip.Dataplane
-	Ingress  ingress.Dataplane  // nil: no published ports
-	FastPath fastpath.Dataplane // nil: every packet meets the rules
-	Policy   policy.Dataplane   // nil: everything is allowed
+	Ingress  ingress.Dataplane        // nil: no published ports
+	FastPath fastpath.Dataplane       // nil: every packet meets the rules
+	Sockets  fastpath.SocketDataplane // nil: the rules balance every connection
+	Policy   policy.Dataplane         // nil: everything is allowed
 	// Watch reports changes in the kernel until ctx ends; nil: the planes poll only.
 	Watch   func(ctx context.Context, changed func([]overlay.Change))
 	Poll    time.Duration // between passes that nothing asked for; 0: reconcile.DefaultPeriod
@@ -111,6 +112,7 @@ type Dataplane struct {
 	VIP      *Loop[vip.State]
 	Ingress  *Loop[ingress.State]
 	FastPath *Loop[fastpath.State]
+	Sockets  *Loop[fastpath.Sockets]
 	Policy   *Loop[policy.State]
 
 	cfg      Config
@@ -157,6 +159,11 @@ func New(cfg Config) *Dataplane {
 	if cfg.FastPath != nil {
 		d.FastPath = newLoop(part[fastpath.State]{"fastpath", fastpath.Desired, 0, d.readsAll}, fastpath.Target{Dataplane: cfg.FastPath}, options(len(d.planes)))
 		d.planes = append(d.planes, d.FastPath)
+	}
+	if cfg.Sockets != nil {
+		d.Sockets = newLoop(part[fastpath.Sockets]{"sockets", d.desiredSockets, vip.Reads | spec.ChangedSandboxes, func(overlay.Change) bool { return false }},
+			fastpath.SocketTarget{SocketDataplane: cfg.Sockets}, options(len(d.planes)))
+		d.planes = append(d.planes, d.Sockets)
 	}
 	d.Policy = newLoop(part[policy.State]{"policy", policy.Desired, policy.Reads, d.readsPolicy}, policy.Target{Dataplane: cfg.Policy}, options(len(d.planes)))
 	if cfg.Policy != nil {

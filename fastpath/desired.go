@@ -10,7 +10,9 @@
 // With the host bypass, programs also do the VXLAN device's work, so that TCP between nodes passes
 // by the host's IP stack.
 //
-// The plane only installs these programs. Without them everything works the same, and slower.
+// The plane only installs these programs. A second plane, [Sockets], has virtual IPs balanced when
+// a task connects, so that its packets need no translation. Without them everything works the same,
+// and slower.
 package fastpath
 
 import (
@@ -38,6 +40,8 @@ type Network struct {
 	Fast bool
 	// Bypass (wanted only): the network may use the host bypass, if the node has it.
 	Bypass bool
+	// Sockets (wanted only): its tasks may have connections that were balanced in their sockets.
+	Sockets bool
 
 	// Absent (observed only): the namespace or its VXLAN device doesn't exist yet.
 	Absent bool
@@ -51,7 +55,7 @@ type Network struct {
 func Desired(v *spec.View) State {
 	var s State
 	for _, n := range v.Networks {
-		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n) && !v.Policed(n.ID)}
+		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n) && !v.Policed(n.ID), Sockets: maySocket(n)}
 		// The bypass sends plain text, and needs the egress link.
 		w.Bypass = w.Fast && !n.Encrypted && !n.Internal && n.Driver != spec.DriverBridge && v.Underlay.Addr.Is4()
 		if w.Bypass {

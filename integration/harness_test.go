@@ -193,7 +193,7 @@ func removeLab(name string) error {
 var theLab = sync.OnceValues(func() (*lab.Lab, error) {
 	o := lab.Options{Name: labName("it"), Binary: filepath.Join(bin, "shoal")}
 	if inVM {
-		o.DataPath = "ipvs"
+		o.DataPath, o.AgentArgs = "ipvs", []string{"--fast-path=network"} // else sockets would balance, not IPVS
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
 	defer cancel()

@@ -26,6 +26,9 @@ type Node struct {
 	// Backends returns a virtual IP's backends where the kernel's rules don't have them (IPVS);
 	// nil: they have.
 	Backends func(netns string, vip netip.Addr) []netip.Addr
+	// InSocket tells whether a TCP connection from a namespace to a virtual IP is balanced in its
+	// socket; nil: none is.
+	InSocket func(netns string, vip netip.Addr) bool
 	// Rules keeps what was read of each namespace's rules for the next packets; nil: they are read
 	// for each.
 	Rules map[string]any

@@ -22,8 +22,6 @@ import (
 	"github.com/shoalnet/shoal/dns"
 	dockerapi "github.com/shoalnet/shoal/docker/api"
 	"github.com/shoalnet/shoal/docker/engine"
-	"github.com/shoalnet/shoal/fastpath"
-	"github.com/shoalnet/shoal/fastpath/tc"
 	"github.com/shoalnet/shoal/flows/conntrack"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -179,7 +177,7 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringVar(&dockerEngine, "docker-engine", "", "socket of this machine's Docker Engine, whose containers can use Shoal's networks; off: leave Docker alone (default "+engine.DefaultHost+"; with another --instance: off)")
 	f.StringVar(&cfg.MetricsAddr, "metrics-addr", "", "ADDRESS:PORT to serve Prometheus metrics on, without authentication (default: only on the unix socket)")
 	f.StringVar(&dataPath, "data-path", "auto", "load balancer for virtual IPs: ipvs, nft (nftables), or auto (ipvs if the kernel has it, else nft)")
-	f.StringVar(&fastPath, "fast-path", "auto", "auto: eBPF takes packets past their network's rules and the host's IP stack, as far as the kernel supports it; network: past the network's rules only; off: every packet passes the rules")
+	f.StringVar(&fastPath, "fast-path", "auto", "auto: eBPF takes packets past their network's rules and the host's IP stack, and balances virtual IPs in sockets, as far as the kernel supports it; network: past the network's rules only; off: every packet passes the rules")
 	f.DurationVar(&cfg.DNSStale, "dns-stale", 0, "how long expired DNS answers can be used when no resolver responds (RFC 8767); 0: never")
 	f.StringVar(&ctr.Address, "containerd", container.DefaultAddress, "socket of containerd, which runs images; empty: this node runs only installed programs, not images")
 	f.StringVar(&ctr.Namespace, "containerd-namespace", "", "containerd namespace of this agent (default: the value of --instance)")
@@ -221,14 +219,12 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	if cfg.VIP, cfg.VIPReason, err = pickDataPath(dataPath, notices, cfg.Log); err != nil {
 		return err
 	}
-	cfg.FastPath, cfg.FastPathReason = pickFastPath(fastPath, notices, cfg.Log)
-	if fast, ok := cfg.FastPath.(*tc.Dataplane); ok {
-		defer func() {
-			if err := fast.Close(); err != nil {
-				cfg.Log.Warn("can't close the fast path", "err", err)
-			}
-		}()
-	}
+	closeFastPath := pickFastPath(&cfg, fastPath, notices)
+	defer func() {
+		if err := closeFastPath(); err != nil {
+			cfg.Log.Warn("can't close the fast path", "err", err)
+		}
+	}()
 	dp := vxlan.New(vxlan.Config{Instance: cfg.Instance, FastPath: cfg.FastPath != nil, Log: cfg.Log, Notices: notices})
 	cfg.Overlay = dp
 	cfg.WatchKernel, cfg.Drops = dp.Watch, dp.Drops
@@ -248,11 +244,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Flows = conntrack.Reader{}
 	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
 	cfg.Cleanup = func() error {
-		var err error
-		if fast, ok := cfg.FastPath.(*tc.Dataplane); ok {
-			err = fast.Close()
-		}
-		return errors.Join(err, ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+		return errors.Join(closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()
@@ -357,25 +349,6 @@ func pickDataPath(want string, notices *nl.Notices, log *slog.Logger) (vip.Datap
 		return nft.New(nft.Config{Log: log, Notices: notices}), ipvsErr.Error(), nil
 	}
 	return nil, "", fmt.Errorf("data path %q is unknown", want)
-}
-
-// pickFastPath returns the fast path, or nil, and says why.
-func pickFastPath(want string, notices *nl.Notices, log *slog.Logger) (fastpath.Dataplane, string) {
-	if want == "off" {
-		return nil, "the agent runs with --fast-path off"
-	}
-	if err := tc.Probe(); err != nil {
-		log.Info("the kernel doesn't support the fast path; every packet passes the rules", "reason", err)
-		return nil, strings.Join(strings.Fields(err.Error()), " ")
-	}
-	const reason = "the kernel has eBPF with connection tracking"
-	switch {
-	case want == "network":
-		return tc.New(tc.Config{Notices: notices}), reason + "; --fast-path network turns the host bypass off"
-	case !tc.CanBypass():
-		return tc.New(tc.Config{Notices: notices}), reason + ", but is too old for the host bypass"
-	}
-	return tc.New(tc.Config{Notices: notices, Bypass: true}), reason + ", and supports the host bypass"
 }
 
 // containerdDirs are containerd's, which tasks find empty: who reaches its socket rules

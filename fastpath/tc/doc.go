@@ -62,10 +62,22 @@
 // came by the bypass begins a visit, so none begins without an agent. Visits of a killed agent
 // continue. Conntrack picks them up later, and takes the side that speaks first for the client.
 //
+// # Sockets
+//
+// [Sockets] has programs at the root of the control groups (bpf/socket.c). In a task's connect(2)
+// they replace a virtual IP by a replica's address, and getpeername(2) still returns the virtual IP.
+// They know tasks by their network namespaces. They end with the agent, so that they never use replicas
+// that nobody updates. The rules then balance every connection.
+//
+// Such a connection is bound to its replica. So the program on its task's device does what conntrack
+// would do after the replica's entries were deleted (bpf/rescue.h): it resets the connection, or
+// leads a repeated SYN to another replica. A network with rules of services has only this program.
+//
 // # Who owns it
 //
 // A filter's name has a digest of the programs and their constants. So the next agent knows whether
 // a program is right, and replaces another in one step. The bypass ends with its agent, and the next
 // agent replaces the programs that used it. The kernel removes a filter with its device. An agent
-// without the fast path removes filters as strays (package overlay/vxlan).
+// without the fast path removes filters as strays (package overlay/vxlan). The filters keep the
+// maps of Sockets alive, and the next agent finds these by name.
 package tc

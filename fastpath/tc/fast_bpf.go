@@ -12,6 +12,14 @@ import (
 	"github.com/cilium/ebpf"
 )
 
+type fastCall struct {
+	_        structs.HostLayout
+	Server   fastServerKey
+	Replica  uint32
+	Diverted bool
+	_        [3]byte
+}
+
 type fastCopy struct {
 	_     structs.HostLayout
 	Jiffy uint64
@@ -71,6 +79,22 @@ type fastRepeat struct {
 	_    [6]byte
 }
 
+type fastRetry struct {
+	_      structs.HostLayout
+	Cookie uint64
+	Until  uint64
+	Flow   struct {
+		_     structs.HostLayout
+		Src   uint32
+		Dst   uint32
+		Sport uint16
+		Dport uint16
+	}
+	Replica uint32
+	Sport   uint16
+	_       [6]byte
+}
+
 type fastRoute struct {
 	_      structs.HostLayout
 	Cookie uint64
@@ -84,6 +108,22 @@ type fastRoute struct {
 		Macs [3]uint32
 	}
 	_ [4]byte
+}
+
+type fastServer struct {
+	_      structs.HostLayout
+	Key    fastServerKey
+	Turn   uint32
+	Takers uint16
+	Used   uint16
+	Random uint32
+	Slots  [224]uint32
+}
+
+type fastServerKey struct {
+	_   structs.HostLayout
+	Vni uint32
+	Vip uint32
 }
 
 type fastVisit struct {
@@ -118,13 +158,16 @@ type fastWelcome struct {
 //
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
+	fastMapCalls         = "calls"
 	fastMapCopies        = "copies"
 	fastMapCrossing      = "crossing"
 	fastMapFins          = "fins"
 	fastMapPaused        = "paused"
 	fastMapPeers         = "peers"
 	fastMapRecent        = "recent"
+	fastMapRetries       = "retries"
 	fastMapRoutes        = "routes"
+	fastMapServers       = "servers"
 	fastMapStirred       = "stirred"
 	fastMapVisits        = "visits"
 	fastMapWelcomes      = "welcomes"
@@ -132,15 +175,18 @@ const (
 	fastProgShoalFast    = "shoal_fast"
 	fastProgShoalLearn   = "shoal_learn"
 	fastProgShoalReceive = "shoal_receive"
+	fastProgShoalRescue  = "shoal_rescue"
 	fastProgShoalSend    = "shoal_send"
 	fastVarByKernel      = "by_kernel"
 	fastVarBypassMark    = "bypass_mark"
 	fastVarCalm          = "calm"
 	fastVarCookie        = "cookie"
 	fastVarHalfClosedMs  = "half_closed_ms"
+	fastVarHasNat        = "has_nat"
 	fastVarHold          = "hold"
 	fastVarHostEnd       = "host_end"
 	fastVarHz            = "hz"
+	fastVarInSockets     = "in_sockets"
 	fastVarMaySend       = "may_send"
 	fastVarNodeMark      = "node_mark"
 	fastVarNodeTable     = "node_table"
@@ -199,6 +245,7 @@ type fastProgramSpecs struct {
 	ShoalFast    *ebpf.ProgramSpec `ebpf:"shoal_fast"`
 	ShoalLearn   *ebpf.ProgramSpec `ebpf:"shoal_learn"`
 	ShoalReceive *ebpf.ProgramSpec `ebpf:"shoal_receive"`
+	ShoalRescue  *ebpf.ProgramSpec `ebpf:"shoal_rescue"`
 	ShoalSend    *ebpf.ProgramSpec `ebpf:"shoal_send"`
 }
 
@@ -206,13 +253,16 @@ type fastProgramSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastMapSpecs struct {
+	Calls    *ebpf.MapSpec `ebpf:"calls"`
 	Copies   *ebpf.MapSpec `ebpf:"copies"`
 	Crossing *ebpf.MapSpec `ebpf:"crossing"`
 	Fins     *ebpf.MapSpec `ebpf:"fins"`
 	Paused   *ebpf.MapSpec `ebpf:"paused"`
 	Peers    *ebpf.MapSpec `ebpf:"peers"`
 	Recent   *ebpf.MapSpec `ebpf:"recent"`
+	Retries  *ebpf.MapSpec `ebpf:"retries"`
 	Routes   *ebpf.MapSpec `ebpf:"routes"`
+	Servers  *ebpf.MapSpec `ebpf:"servers"`
 	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
 	Visits   *ebpf.MapSpec `ebpf:"visits"`
 	Welcomes *ebpf.MapSpec `ebpf:"welcomes"`
@@ -227,9 +277,11 @@ type fastVariableSpecs struct {
 	Calm         *ebpf.VariableSpec `ebpf:"calm"`
 	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
 	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
+	HasNat       *ebpf.VariableSpec `ebpf:"has_nat"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
 	HostEnd      *ebpf.VariableSpec `ebpf:"host_end"`
 	Hz           *ebpf.VariableSpec `ebpf:"hz"`
+	InSockets    *ebpf.VariableSpec `ebpf:"in_sockets"`
 	MaySend      *ebpf.VariableSpec `ebpf:"may_send"`
 	NodeMark     *ebpf.VariableSpec `ebpf:"node_mark"`
 	NodeTable    *ebpf.VariableSpec `ebpf:"node_table"`
@@ -262,13 +314,16 @@ func (o *fastObjects) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastMaps struct {
+	Calls    *ebpf.Map `ebpf:"calls"`
 	Copies   *ebpf.Map `ebpf:"copies"`
 	Crossing *ebpf.Map `ebpf:"crossing"`
 	Fins     *ebpf.Map `ebpf:"fins"`
 	Paused   *ebpf.Map `ebpf:"paused"`
 	Peers    *ebpf.Map `ebpf:"peers"`
 	Recent   *ebpf.Map `ebpf:"recent"`
+	Retries  *ebpf.Map `ebpf:"retries"`
 	Routes   *ebpf.Map `ebpf:"routes"`
+	Servers  *ebpf.Map `ebpf:"servers"`
 	Stirred  *ebpf.Map `ebpf:"stirred"`
 	Visits   *ebpf.Map `ebpf:"visits"`
 	Welcomes *ebpf.Map `ebpf:"welcomes"`
@@ -276,13 +331,16 @@ type fastMaps struct {
 
 func (m *fastMaps) Close() error {
 	return _FastClose(
+		m.Calls,
 		m.Copies,
 		m.Crossing,
 		m.Fins,
 		m.Paused,
 		m.Peers,
 		m.Recent,
+		m.Retries,
 		m.Routes,
+		m.Servers,
 		m.Stirred,
 		m.Visits,
 		m.Welcomes,
@@ -298,9 +356,11 @@ type fastVariables struct {
 	Calm         *ebpf.Variable `ebpf:"calm"`
 	Cookie       *ebpf.Variable `ebpf:"cookie"`
 	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
+	HasNat       *ebpf.Variable `ebpf:"has_nat"`
 	Hold         *ebpf.Variable `ebpf:"hold"`
 	HostEnd      *ebpf.Variable `ebpf:"host_end"`
 	Hz           *ebpf.Variable `ebpf:"hz"`
+	InSockets    *ebpf.Variable `ebpf:"in_sockets"`
 	MaySend      *ebpf.Variable `ebpf:"may_send"`
 	NodeMark     *ebpf.Variable `ebpf:"node_mark"`
 	NodeTable    *ebpf.Variable `ebpf:"node_table"`
@@ -321,6 +381,7 @@ type fastPrograms struct {
 	ShoalFast    *ebpf.Program `ebpf:"shoal_fast"`
 	ShoalLearn   *ebpf.Program `ebpf:"shoal_learn"`
 	ShoalReceive *ebpf.Program `ebpf:"shoal_receive"`
+	ShoalRescue  *ebpf.Program `ebpf:"shoal_rescue"`
 	ShoalSend    *ebpf.Program `ebpf:"shoal_send"`
 }
 
@@ -330,6 +391,7 @@ func (p *fastPrograms) Close() error {
 		p.ShoalFast,
 		p.ShoalLearn,
 		p.ShoalReceive,
+		p.ShoalRescue,
 		p.ShoalSend,
 	)
 }

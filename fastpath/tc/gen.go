@@ -4,3 +4,4 @@ package tc
 // change in bpf/ needs it.
 //
 //go:generate go run github.com/cilium/ebpf/cmd/bpf2go -go-package tc -target bpf -cflags "-O2 -mcpu=v3 -fno-strict-aliasing -g -Wall -Werror -I/usr/include/x86_64-linux-gnu" fast bpf/fast.c
+//go:generate go run github.com/cilium/ebpf/cmd/bpf2go -go-package tc -target bpf -cflags "-O2 -mcpu=v3 -fno-strict-aliasing -g -Wall -Werror -I/usr/include/x86_64-linux-gnu" socket bpf/socket.c

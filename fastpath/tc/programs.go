@@ -27,6 +27,7 @@ const (
 	progCross   = "shoal_cross"
 	progLearn   = "shoal_learn"
 	progReceive = "shoal_receive"
+	progRescue  = "shoal_rescue"
 )
 
 // constants are those of the programs of one network, or of the underlay. bpf/ describes them.
@@ -37,7 +38,8 @@ type constants struct {
 	cookie                      uint64
 	port                        uint16
 	maySend                     bool
-	owner                       uint64 // Dataplane.id, if the programs need that Dataplane's maps
+	owner                       uint64        // Dataplane.id, if the programs need that Dataplane's maps
+	shared                      [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
 	jiffy                       time.Duration
 }
 
@@ -98,22 +100,23 @@ func cookie() (uint64, error) {
 var objectDigest = sync.OnceValue(func() [sha256.Size]byte { return sha256.Sum256(_FastBytes) })
 
 // name is that of the programs' filters. It differs if a program or a constant does.
-func (c constants) name() string {
+func (c constants) name(prefix string) string {
 	sum := sha256.Sum256(fmt.Append(nil, objectDigest(), c))
-	return fmt.Sprintf("%s-%x", reserved.FastPath, sum[:6])
+	return fmt.Sprintf("%s-%x", prefix, sum[:6])
 }
 
 // programs loads programs with the same constants, each when it is first needed.
 type programs struct {
 	constants
-	maps   map[string]*ebpf.Map
-	types  *btf.Cache
-	loaded map[string]*ebpf.Program
-	failed error
+	maps      map[string]*ebpf.Map
+	ofSockets shared
+	types     *btf.Cache
+	loaded    map[string]*ebpf.Program
+	failed    error
 }
 
 func (d *Dataplane) programs(c constants) *programs {
-	return &programs{constants: c, maps: d.maps, types: btf.NewCache(), loaded: map[string]*ebpf.Program{}}
+	return &programs{constants: c, maps: d.maps, ofSockets: d.shared, types: btf.NewCache(), loaded: map[string]*ebpf.Program{}}
 }
 
 // close releases the programs. Filters and links keep theirs.
@@ -142,6 +145,15 @@ func (ps *programs) get(name string) (*ebpf.Program, error) {
 	return ps.loaded[name], ps.failed
 }
 
+// hasNAT reports whether programs can translate connections. Before Linux 6.4 they can't ask themselves.
+func (ps *programs) hasNAT() bool {
+	has := func(types *btf.Spec, err error) bool {
+		var fn *btf.Func
+		return err == nil && types.TypeByName("bpf_ct_set_nat_info", &fn) == nil
+	}
+	return has(ps.types.Kernel()) || has(ps.types.Module("nf_nat"))
+}
+
 func (ps *programs) load(name string) error {
 	object, err := loadFast()
 	if err != nil {
@@ -153,19 +165,21 @@ func (ps *programs) load(name string) error {
 		"tcp_left": ps.tcpLeft, "udp_left": ps.udpLeft, "hold": ps.hold, "cookie": ps.cookie,
 		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
-		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass,
+		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": ps.hasNAT(),
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)
 		}
 	}
-	all, err := ebpf.NewCollectionWithOptions(object, ebpf.CollectionOptions{MapReplacements: ps.maps, Cache: ps.types})
+	existing := maps.Clone(ps.maps)
+	maps.Copy(existing, ps.ofSockets)
+	all, err := ebpf.NewCollectionWithOptions(object, ebpf.CollectionOptions{MapReplacements: existing, Cache: ps.types})
 	if err != nil {
 		return err
 	}
 	defer all.Close()
-	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "peers", "copies", "crossing", "paused"} {
-		if ps.maps[m] == nil {
+	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "peers", "copies", "crossing", "paused", "retries", socketMapServers, socketMapCalls} {
+		if existing[m] == nil {
 			ps.maps[m] = all.DetachMap(m)
 		}
 	}

@@ -28,6 +28,7 @@ type Config struct {
 	Notices *nl.Notices // tell what changed; nil: everything is read in every Observe
 	Bypass  bool        // use the host bypass; it needs [CanBypass]
 	Host    string      // the node's network namespace; "": this process's
+	Sockets *Sockets    // nil: the node doesn't balance in sockets
 }
 
 // Dataplane implements fastpath.Dataplane.
@@ -42,6 +43,9 @@ type Dataplane struct {
 	host     host
 	attached attached
 	visits   visits
+
+	shared    shared // of Config.Sockets, which owns them
+	sharedIDs [2]ebpf.MapID
 }
 
 // reading is what was last read of a namespace.
@@ -85,11 +89,11 @@ func Probe() error {
 		if err != nil {
 			return err
 		}
-		c.vxlan, c.wayOut = 1, 2
+		c.vxlan, c.wayOut, c.shared[0] = 1, 2, 1
 		d := New(Config{})
 		ps := d.programs(c)
 		defer ps.close()
-		err = device{Link: lo}.set(c.name(), []uint32{ingress}, func(uint32) (*ebpf.Program, error) { return ps.get(progFast) })
+		err = device{Link: lo}.set(c.name(reserved.FastPath), []uint32{ingress}, func(uint32) (*ebpf.Program, error) { return ps.get(progFast) })
 		return errors.Join(err, d.Close())
 	})
 }
@@ -116,7 +120,7 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 	if d.cfg.Bypass {
 		addr = want.Underlay
 	}
-	if err := d.readHost(addr); err != nil {
+	if err := errors.Join(d.share(), d.readHost(addr)); err != nil {
 		return out, err
 	}
 	if out.Underlay = want.Underlay; !d.attached.is(d.host.underlay) {
@@ -150,6 +154,14 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 	maps.DeleteFunc(d.read, func(ns string, _ reading) bool { return !known[ns] })
 	maps.DeleteFunc(d.visits.networks, func(ns string, _ visited) bool { return !known[ns] })
 	return out, nil
+}
+
+// share gets the maps of Config.Sockets, which has others after it was closed.
+func (d *Dataplane) share() (err error) {
+	if d.cfg.Sockets != nil {
+		d.shared, d.sharedIDs, err = d.cfg.Sockets.share()
+	}
+	return err
 }
 
 // place is what a namespace has to do with the programs.
@@ -193,13 +205,15 @@ func look() (p place, err error) {
 // plan says which programs a network's devices should have.
 type plan struct {
 	place
-	fast bool
-	end  *device // of the egress link in the host's namespace; nil: none
+	fast   bool
+	rescue bool    // without the fast path, tasks' devices have progRescue
+	end    *device // of the egress link in the host's namespace; nil: none
 }
 
 func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
-	p.calm = d.calm
+	p.rescue = !p.fast && w.Sockets && d.shared != nil
+	p.calm, p.shared = d.calm, d.sharedIDs
 	if end, ok := d.host.ends[at.outPeer]; ok {
 		p.end = &end
 		if p.fast && w.Bypass && d.host.underlay.index != 0 {
@@ -209,9 +223,26 @@ func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	return p
 }
 
+// filter is the name of the plan's filters.
+func (p plan) filter() string {
+	if p.rescue {
+		return p.name(reserved.Rescue)
+	}
+	return p.name(reserved.FastPath)
+}
+
+// entry is the program at the ingress of the network's devices.
+func (p plan) entry() string {
+	if p.rescue {
+		return progRescue
+	}
+	return progFast
+}
+
 // sides returns where a device should have a program.
 func (p plan) sides(d device) []uint32 {
 	switch name, bypass := d.Attrs().Name, p.hostEnd != 0; {
+	case p.rescue && strings.HasPrefix(name, reserved.DevTask):
 	case !p.fast, !bypass && strings.HasPrefix(name, reserved.DevEgress):
 		return nil
 	case bypass && name == reserved.DevVXLAN:
@@ -222,7 +253,7 @@ func (p plan) sides(d device) []uint32 {
 
 // fault says how the kernel differs from the plan, or returns "".
 func (p plan) fault() string {
-	name := p.name()
+	name := p.filter()
 	if p.end != nil && !p.end.has(name, p.sides(*p.end)) {
 		return "the filters of device " + p.end.Attrs().Name + " differ"
 	}
@@ -269,10 +300,10 @@ func (d *Dataplane) apply(w fastpath.Network) error {
 		return err
 	}
 	p := d.plan(w, at)
-	name, ps := p.name(), d.programs(p.constants)
+	name, ps := p.filter(), d.programs(p.constants)
 	defer ps.close()
 	for _, dev := range p.devices {
-		ps.reuse(progFast, dev.program(ingress, name))
+		ps.reuse(p.entry(), dev.program(ingress, name))
 	}
 	outside := func() error {
 		if p.end == nil {
@@ -302,7 +333,7 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 			}
 		}
 	}
-	name, of := p.name(), map[uint32]string{ingress: progFast, egress: progSend}
+	name, of := p.filter(), map[uint32]string{ingress: p.entry(), egress: progSend}
 	var errs []error
 	for _, dev := range p.devices {
 		errs = append(errs, dev.set(name, p.sides(dev), func(side uint32) (*ebpf.Program, error) { return ps.get(of[side]) }))

@@ -147,6 +147,10 @@ const (
 const (
 	FastPath         = "shoal-fast" // and a digest: name of its filters
 	FastPathPriority = 1
+	// Rescue and a digest is the name of filters in networks without the fast path.
+	Rescue = "shoal-rescue"
+	// SocketMaps and a digest is the name of the maps that the next agent adopts.
+	SocketMaps = "shoal_s"
 	// MarkBypass and a small number marks packets between two programs of the host bypass.
 	MarkBypass uint32 = 0x70000000
 	// IndexBypass is the tc_index of packets that the host bypass learns from.
@@ -193,6 +197,9 @@ var Values = []Value{
 	{"device", Network, DevTemp + "*", "a device that is being made"},
 	{"filter", Network, FastPath + "-*", "eBPF programs on vx, out and shp*: established connections pass by the hooks (clsact, priority 1)"},
 	{"filter", Host, FastPath + "-*", "eBPF program on sho*: passes VXLAN of the host bypass to the underlay's device"},
+	{"filter", Network, Rescue + "-*", "eBPF program on shp* in networks with rules of services: resets connections of sockets whose replica is gone"},
+	{"cgroup link", Host, "shoal_connect4, shoal_connect6, shoal_peer4, shoal_peer6", "eBPF programs at the root of control groups v2: balance virtual IPs in tasks' sockets, while the agent runs"},
+	{"eBPF map", Host, SocketMaps + "*", "the replicas of these virtual IPs, and the sockets that were balanced"},
 	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},
 	{"tc_index", Host, fmt.Sprintf("%#x", IndexBypass), "VXLAN packets that the host bypass learns from"},
 	{"device", Host, DevWireGuard + "*", "WireGuard device for encrypted networks, by generation of keys"},

@@ -29,6 +29,14 @@ func (w *walk) fastPath(r *route) {
 	}
 }
 
+// socket says if a task's connection gets its replica before it has packets. The walk goes on by the
+// rules, which have the same replicas and take over when the agent ends.
+func (w *walk) socket() {
+	if dst := w.p.Dst().Addr(); w.node.InSocket != nil && w.p.Proto() == unix.IPPROTO_TCP && w.node.InSocket(w.at.Netns, dst) {
+		w.step("connect", "the socket already chooses the replica of "+dst.String()+", so packets have its address from the start", "eBPF program shoal_connect4")
+	}
+}
+
 // fastProgram describes the fast path's program at one side of a device, or returns "".
 func fastProgram(dev int, side uint32) string {
 	l, err := netlink.LinkByIndex(dev)

@@ -76,6 +76,8 @@ func (Walker) Walk(ctx context.Context, req *shoalv1.TraceRequest, n trace.Node)
 			return w.drop("the task has no network namespace on this node", "see 'shoal ps -a'"), nil
 		}
 		next.to = n.Places[i]
+		w.at = next.to
+		w.socket()
 	case req.Tunnel != nil:
 		next, err = w.arrive(req.Tunnel)
 	case req.Outside:

@@ -1,4 +1,5 @@
-// The host bypass: VXLAN without the VXLAN device and the host's IP stack. See doc.go.
+// The host bypass: VXLAN without the VXLAN device and the host's IP stack. See doc.go. It is for TCP
+// only: a packet can overtake another when the way changes, which TCP hides from programs.
 #pragma once
 
 #include "packet.h"
@@ -161,13 +162,6 @@ static __always_inline struct copy *copy_of(__u32 network, const void *mac, __u3
 	c->key = key;
 	c->peer = *p;
 	return c;
-}
-
-// is_tcp selects what takes the bypass. A packet can overtake another when the way changes, which
-// TCP hides from programs.
-static __always_inline bool is_tcp(const struct headers *h)
-{
-	return h->eth.h_proto == bpf_htons(ETH_P_IP) && PLAIN(h->ip) && h->ip.protocol == IPPROTO_TCP;
 }
 
 // sendable tells whether the kernel has lately sent such a packet to a peer.

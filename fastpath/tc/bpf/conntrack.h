@@ -49,7 +49,8 @@ struct nf_conn {
 #define IPS_CONFIRMED (1 << 3)
 #define IPS_DYING (1 << 9)
 
-#define TCP_CONNTRACK_SYN_RECV 2 // enum tcp_conntrack
+#define TCP_CONNTRACK_SYN_SENT 1 // enum tcp_conntrack
+#define TCP_CONNTRACK_SYN_RECV 2
 #define TCP_CONNTRACK_ESTABLISHED 3
 #define TCP_SYNACK_SET 1 // enum tcp_bit_set
 
@@ -65,6 +66,16 @@ extern struct nf_conn *bpf_skb_ct_lookup(struct __sk_buff *, struct bpf_sock_tup
 extern int bpf_ct_change_timeout(struct nf_conn *, __u32) __ksym;
 extern int bpf_ct_change_status(struct nf_conn *, __u32) __ksym;
 extern void bpf_ct_release(struct nf_conn *) __ksym;
+
+struct nf_conn___init {
+	struct nf_conn ct;
+};
+enum nf_nat_manip_type { NF_NAT_MANIP_SRC, NF_NAT_MANIP_DST };
+
+extern struct nf_conn___init *bpf_skb_ct_alloc(struct __sk_buff *, struct bpf_sock_tuple *, __u32, struct bpf_ct_opts___shoal *, __u32) __ksym;
+extern void bpf_ct_set_timeout(struct nf_conn___init *, __u32) __ksym;
+extern int bpf_ct_set_nat_info(struct nf_conn___init *, union nf_inet_addr *, int, enum nf_nat_manip_type) __ksym __weak;
+extern struct nf_conn *bpf_ct_insert_entry(struct nf_conn___init *) __ksym;
 
 const volatile __u32 tcp_left; // jiffies that conntrack must still remember a connection for
 const volatile __u32 udp_left;
@@ -83,6 +94,7 @@ struct tracked {
 	__s32 left; // jiffies
 	bool reply;
 	bool answered; // the rules have accepted packets of both directions
+	bool opening;  // it has seen a SYN, and no SYN in return
 	bool assured;  // TCP's handshake is complete, or UDP is a stream
 };
 
@@ -96,6 +108,7 @@ static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const stru
 		return NULL;
 	c->answered = (ct->status & (IPS_SEEN_REPLY | IPS_CONFIRMED | IPS_DYING)) == (IPS_SEEN_REPLY | IPS_CONFIRMED);
 	c->assured = ct->status & IPS_ASSURED;
+	c->opening = proto == IPPROTO_TCP && ct->proto.tcp.state == TCP_CONNTRACK_SYN_SENT;
 	// In this order: another CPU reads the clock, sets the time, and then the status.
 	asm volatile("" ::: "memory");
 	__u32 timeout = ct->timeout;
@@ -115,6 +128,27 @@ static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const stru
 		c->to.dport = ct->tuplehash[0].tuple.src.u.all;
 	}
 	return ct;
+}
+
+// is_tracked is look_up for a TCP flow, without the entry.
+static __always_inline bool is_tracked(struct __sk_buff *skb, const struct flow *f, struct tracked *c)
+{
+	struct nf_conn *ct = look_up(skb, f, IPPROTO_TCP, c);
+	if (!ct)
+		return false;
+	bpf_ct_release(ct);
+	return true;
+}
+
+// expire ends the time of a TCP flow's entry. The next lookup removes it.
+static __always_inline void expire(struct __sk_buff *skb, const struct flow *f)
+{
+	struct tracked c;
+	struct nf_conn *ct = look_up(skb, f, IPPROTO_TCP, &c);
+	if (!ct)
+		return;
+	bpf_ct_change_timeout(ct, 0);
+	bpf_ct_release(ct);
 }
 
 // is_open tells whether conntrack has seen a TCP connection open, and not close.

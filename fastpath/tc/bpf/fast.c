@@ -5,6 +5,7 @@
 #include "conntrack.h"
 #include "packet.h"
 #include "recent.h"
+#include "rescue.h"
 #include "routes.h"
 #include "visits.h"
 
@@ -117,7 +118,7 @@ static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u
 		return TC_ACT_UNSPEC;
 	struct packet p = {
 		.now = bpf_jiffies64(),
-		.flow = {WORD(h, AT(ip.saddr)), WORD(h, AT(ip.daddr)), h->tcp.source, h->tcp.dest},
+		.flow = flow_of(h),
 		.from = from,
 		.size = wire_size(skb, h),
 		.node = h->eth.h_source[4] << 8 | h->eth.h_source[5],
@@ -134,7 +135,7 @@ static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u
 	if (!(p.flags == ACK && recall(&p, &w)) && !find(skb, &p, &w)) {
 		if (p.flags & (SYN | FIN | RST))
 			stir(&p.flow, p.now);
-		return TC_ACT_UNSPEC;
+		return in_sockets && from != vxlan && from != way_out ? rescue(skb) : TC_ACT_UNSPEC;
 	}
 
 	copy_words(h, w.hop.macs, sizeof(w.hop.macs));

@@ -84,6 +84,11 @@ static __always_inline void copy_words(void *to, const void *from, int size)
 // PLAIN tells whether an IPv4 header has no options and is no fragment's.
 #define PLAIN(ip) ((ip).version == 4 && (ip).ihl == 5 && !((ip).frag_off & bpf_htons(0x3fff)))
 
+static __always_inline bool is_tcp(const struct headers *h)
+{
+	return h->eth.h_proto == bpf_htons(ETH_P_IP) && PLAIN(h->ip) && h->ip.protocol == IPPROTO_TCP;
+}
+
 // wire_size is the size of the IP packet, or of the packets that it will be split into.
 static __always_inline __u32 wire_size(struct __sk_buff *skb, const struct headers *h)
 {
@@ -93,16 +98,21 @@ static __always_inline __u32 wire_size(struct __sk_buff *skb, const struct heade
 	return sizeof(h->ip) + (h->ip.protocol == IPPROTO_TCP ? h->tcp.doff * 4 : sizeof(h->udp)) + segment;
 }
 
-// ip_checksum is that of RFC 1071 over a header without options: 0 if the header has it.
-static __always_inline __u16 ip_checksum(const void *ip)
+// checksum is that of RFC 1071 over whole words: 0 if they include it.
+static __always_inline __u16 checksum(const void *data, int size)
 {
 	__u64 sum = 0;
 #pragma unroll
-	for (int i = 0; i < sizeof(struct iphdr); i += 4)
-		sum += WORD(ip, i);
+	for (int i = 0; i < size; i += 4)
+		sum += WORD(data, i);
 	sum = (sum & 0xffff) + (sum >> 16);
 	sum = (sum & 0xffff) + (sum >> 16);
 	return ~(sum + (sum >> 16));
+}
+
+static __always_inline __u16 ip_checksum(const void *ip)
+{
+	return checksum(ip, sizeof(struct iphdr));
 }
 
 // changed returns a checksum after 32 bits of its data have changed (RFC 1624).
@@ -130,6 +140,11 @@ static __always_inline void rewrite(struct __sk_buff *skb, struct headers *h, __
 		bpf_l4_csum_replace(skb, sum, f->dst, to->dst, flags | BPF_F_PSEUDO_HDR | 4);
 	if (f->sport != to->sport || f->dport != to->dport)
 		bpf_l4_csum_replace(skb, sum, (__u32)f->sport << 16 | f->dport, (__u32)to->sport << 16 | to->dport, flags | 4);
+}
+
+static __always_inline struct flow flow_of(const struct headers *h)
+{
+	return (struct flow){WORD(h, AT(ip.saddr)), WORD(h, AT(ip.daddr)), h->tcp.source, h->tcp.dest};
 }
 
 static __always_inline struct flow reversed(const struct flow *f)
