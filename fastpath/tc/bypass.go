@@ -167,8 +167,11 @@ func (d *Dataplane) attachUnderlay(u underlay) error {
 	return nil
 }
 
-// forgetPeers ends a network's bypass, and with it its visits.
-func (d *Dataplane) forgetPeers(vni uint32, jiffy time.Duration) error {
+// anyVNI stands for all networks.
+const anyVNI = 0
+
+// forgetPeers ends a network's bypass, and with it its visits. Nothing may learn its peers again.
+func (d *Dataplane) forgetPeers(vni uint32) error {
 	peers := d.maps["peers"]
 	if peers == nil {
 		return nil
@@ -180,7 +183,7 @@ func (d *Dataplane) forgetPeers(vni uint32, jiffy time.Duration) error {
 	)
 	all := peers.Iterate()
 	for all.Next(&key, &peer) {
-		if key.Vni == vni {
+		if key.Vni == vni || vni == anyVNI {
 			keys = append(keys, key)
 		}
 	}
@@ -196,6 +199,10 @@ func (d *Dataplane) forgetPeers(vni uint32, jiffy time.Duration) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	time.Sleep(2 * jiffy) // each CPU keeps its copy of a peer for a jiffy
+	c, err := baseConstants()
+	if err != nil {
+		return err
+	}
+	time.Sleep(2 * c.jiffy) // each CPU keeps its copy of a peer for a jiffy
 	return d.visits.sweep(true)
 }

@@ -52,15 +52,18 @@
 //
 // # Visits
 //
-// The server's node translates nothing for a connection from another node's task. When the rules of a
-// busy network have accepted one, further ones from that client to that port are visits for a tenth of
-// a second. None of their packets meets the rules or conntrack on that node. The program notes in an
-// array how far each visit is.
+// A connection between the addresses of two tasks needs no translation. When the rules of a busy
+// network have accepted one between two nodes, further ones from that client to that port are visits
+// for a tenth of a second. None of their packets meets the rules or conntrack. Each of the two nodes
+// decides that by itself, and its program notes in an array how far each visit is.
 //
 // Rules of services need to know which side is the client. So the agent gives a
-// visit an entry in conntrack after one to two seconds, and before the bypass ends. Only a SYN that
-// came by the bypass begins a visit, so none begins without an agent. Visits of a killed agent
+// visit an entry in conntrack after one to two seconds, and before the bypass ends. A visit begins
+// only while the bypass works, so none begins without an agent. Visits of a killed agent
 // continue. Conntrack picks them up later, and takes the side that speaks first for the client.
+//
+// NAT can't avoid the ports of visits. So a client that the rules have led to a server's port has no
+// visits there for two minutes.
 //
 // # Sockets
 //

@@ -141,10 +141,11 @@ type fastVisit struct {
 }
 
 type fastWelcome struct {
-	_      structs.HostLayout
-	Cookie uint64
-	Until  uint64
-	Flow   struct {
+	_           structs.HostLayout
+	Cookie      uint64
+	Until       uint64
+	BarredUntil uint64
+	Flow        struct {
 		_     structs.HostLayout
 		Src   uint32
 		Dst   uint32

@@ -77,6 +77,24 @@ func (d device) has(name string, sides []uint32) bool {
 	return len(d.filters) == len(sides) && !slices.ContainsFunc(sides, func(side uint32) bool { return d.program(side, name) == 0 })
 }
 
+// clear removes the filters at a side.
+func (d *device) clear(side uint32) (err error) {
+	d.filters = slices.DeleteFunc(d.filters, func(f netlink.Filter) bool {
+		if f.Attrs().Parent == side {
+			err = errors.Join(err, d.remove(f))
+		}
+		return f.Attrs().Parent == side
+	})
+	return err
+}
+
+func (d device) remove(f netlink.Filter) error {
+	if err := netlink.FilterDel(f); err != nil && !nl.Absent(err) {
+		return fmt.Errorf("device %s: delete a filter: %w", d.Attrs().Name, err)
+	}
+	return nil
+}
+
 // set changes the device so that has is true. The qdisc stays when its filters go, because the
 // device would drop packets while it is removed.
 func (d device) set(name string, sides []uint32, program func(side uint32) (*ebpf.Program, error)) error {
@@ -91,11 +109,8 @@ func (d device) set(name string, sides []uint32, program func(side uint32) (*ebp
 	}
 	var errs []error
 	for _, f := range d.filters {
-		if inPlace(f) && slices.Contains(sides, f.Attrs().Parent) {
-			continue
-		}
-		if err := netlink.FilterDel(f); err != nil && !nl.Absent(err) {
-			errs = append(errs, fmt.Errorf("device %s: delete a filter: %w", a.Name, err))
+		if !inPlace(f) || !slices.Contains(sides, f.Attrs().Parent) {
+			errs = append(errs, d.remove(f))
 		}
 	}
 	for _, side := range sides {

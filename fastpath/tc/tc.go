@@ -69,7 +69,7 @@ func New(cfg Config) *Dataplane {
 func (d *Dataplane) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	err := errors.Join(d.attached.close(), d.visits.close())
+	err := errors.Join(d.attached.close(), d.forgetPeers(anyVNI), d.visits.close())
 	for _, m := range d.maps {
 		err = errors.Join(err, m.Close())
 	}
@@ -335,13 +335,15 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 	}
 	name, of := p.filter(), map[uint32]string{ingress: p.entry(), egress: progSend}
 	var errs []error
+	if p.hostEnd == 0 && p.vxlan != 0 {
+		// Visits go to conntrack while their programs still run. It would otherwise take a server for the
+		// client. The first device is the VXLAN device, whose egress program finds peers.
+		errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
+	}
 	for _, dev := range p.devices {
 		errs = append(errs, dev.set(name, p.sides(dev), func(side uint32) (*ebpf.Program, error) { return ps.get(of[side]) }))
 		if ps.failed != nil {
 			break
-		}
-		if p.hostEnd == 0 && dev.Attrs().Name == reserved.DevVXLAN {
-			errs = append(errs, d.forgetPeers(p.vni, p.jiffy))
 		}
 	}
 	return errors.Join(errs...)

@@ -30,12 +30,15 @@ type flow struct {
 	sport, dport [2]byte
 }
 
+func (f flow) reversed() flow { return flow{f.dst, f.src, f.dport, f.sport} }
+
 // Bits of a visit's state.
 const (
 	visitInUse   = 0x02
 	visitAcked   = 0x04
 	visitDone    = 0x08 | 0x10 // one bit for each side
 	visitNoticed = 0x20        // by a sweep; a new visit in the same place doesn't have it
+	visitOutward = 0x40
 )
 
 // visitPeriod is the time between sweeps. The second sweep that finds a visit open hands it over.
@@ -132,7 +135,7 @@ func (vs *visits) sweep(all bool) error {
 // network's namespace. If a packet changes the visit meanwhile, the entry is made again. That ends,
 // because a visit's state only gains bits.
 func (n visited) handOver(v *visit) error {
-	for f := v.flow; ; {
+	for in := v.flow; ; {
 		s := v.state.Load()
 		if s&visitInUse == 0 || s&visitNoticed == 0 {
 			return nil
@@ -145,6 +148,10 @@ func (n visited) handOver(v *visit) error {
 			state, seconds = vnl.TCP_CONNTRACK_CLOSE_WAIT, n.halfClosed
 		case s&visitAcked == 0:
 			state, seconds = vnl.TCP_CONNTRACK_SYN_RECV, 60
+		}
+		f := in
+		if s&visitOutward != 0 {
+			f = in.reversed()
 		}
 		if err := track(f, state, seconds); err != nil {
 			return err
@@ -169,7 +176,8 @@ func track(f flow, state uint8, seconds uint32) error {
 		_, err := nft.Request(unix.AF_INET, unix.NFNL_SUBSYS_CTNETLINK, kind, flags|unix.NLM_F_ACK, attrs...)
 		return err
 	}
-	if err := request(vnl.IPCTNL_MSG_CT_DELETE, 0, f.tuple(vnl.CTA_TUPLE_ORIG)); err != nil && !errors.Is(err, unix.ENOENT) {
+	// By its replies, which also finds one that NAT has led to these ports.
+	if err := request(vnl.IPCTNL_MSG_CT_DELETE, 0, f.reversed().tuple(vnl.CTA_TUPLE_REPLY)); err != nil && !errors.Is(err, unix.ENOENT) {
 		return err
 	}
 	status := uint32(ipsSeenReply | ipsConfirmed)
@@ -179,7 +187,7 @@ func track(f flow, state uint8, seconds uint32) error {
 	info := vnl.NewRtAttr(unix.NLA_F_NESTED|vnl.CTA_PROTOINFO, nil)
 	info.AddRtAttr(unix.NLA_F_NESTED|vnl.CTA_PROTOINFO_TCP, nil).AddRtAttr(vnl.CTA_PROTOINFO_TCP_STATE, []byte{state})
 	err := request(vnl.IPCTNL_MSG_CT_NEW, unix.NLM_F_CREATE|unix.NLM_F_EXCL,
-		f.tuple(vnl.CTA_TUPLE_ORIG), flow{f.dst, f.src, f.dport, f.sport}.tuple(vnl.CTA_TUPLE_REPLY), info,
+		f.tuple(vnl.CTA_TUPLE_ORIG), f.reversed().tuple(vnl.CTA_TUPLE_REPLY), info,
 		vnl.NewRtAttr(vnl.CTA_STATUS, binary.BigEndian.AppendUint32(nil, status)),
 		vnl.NewRtAttr(vnl.CTA_TIMEOUT, binary.BigEndian.AppendUint32(nil, seconds)))
 	if errors.Is(err, unix.EEXIST) {

@@ -59,13 +59,15 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 	}
 	if (p->proto == IPPROTO_TCP && after_syn_ack(ct)) {
 		if (!c->assured) { // the programs need both directions to follow it
+			if (!c->mark && !c->reply && !same(&c->to, &p->flow))
+				bar(&c->to, p->now);
 			const struct hop *back = route_to(skb, p->flow.src, table_of(c));
 			if (!back || !back->mtu)
 				return false;
 		}
 		if (!routed(skb, p, c, w) || !follow(ct, c, p))
 			return false;
-		if (!c->assured && p->bypassed && !c->mark && same(&c->to, &p->flow))
+		if (!c->assured && (p->bypassed || p->from != vxlan) && !c->mark && same(&c->to, &p->flow))
 			welcome(p);
 		return true;
 	}
@@ -95,7 +97,7 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 	bool foreign = back->dev != p->from;
 	if (foreign && (p->from != vxlan || back->dev != way_out || !p->node))
 		return false;
-	if (host_end && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(p, p->from == vxlan)) {
+	if (host_end && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(skb, p)) {
 		if (p->flags == SYN)
 			busy(p->now);
 		return routed(skb, p, &(struct tracked){.to = p->flow, .answered = true}, w);

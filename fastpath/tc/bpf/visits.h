@@ -1,10 +1,14 @@
-// Connections from other nodes' tasks that conntrack doesn't know yet. See "Visits" in doc.go.
+// Connections between this node's tasks and other nodes' that conntrack doesn't know yet. See
+// "Visits" in doc.go.
 #pragma once
 
-#include "packet.h"
+#include "bypass.h"
+#include "conntrack.h"
+#include "routes.h"
 
 #define VISITS_BITS 14
-#define WELCOME_BITS 10
+#define WELCOME_BITS 12
+#define BARRED_MS 120000 // longer than a server keeps a closed connection's ports
 
 // Bits of a visit's state. visits.go has the same.
 #define FILLING 0x01
@@ -12,12 +16,13 @@
 #define ACKED 0x04 // the client has completed the handshake
 #define CLIENT_DONE 0x08
 #define SERVER_DONE 0x10
+#define OUTWARD 0x40 // the client is on this node
 #define DONE (CLIENT_DONE | SERVER_DONE)
 
 struct visit {
 	__u64 cookie;
 	__u64 until;      // jiffies: so long a visit that is DONE keeps its place, for the last ACK
-	struct flow flow; // from the client
+	struct flow flow; // as it comes from the other node
 	__u32 state;      // changes atomically
 };
 
@@ -33,51 +38,84 @@ struct {
 // A welcome says that the rules have lately accepted a connection from a client to a server's port.
 struct welcome {
 	__u64 cookie, until;
-	struct flow flow; // without the client's port
+	__u64 barred_until; // jiffies: so long there is no welcome
+	struct flow flow;   // without the client's port
 };
 
+// Not one for each CPU: a client's SYN is sent where it runs, and its ACK where the answer arrives.
 struct {
-	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1 << WELCOME_BITS);
 	__type(key, __u32);
 	__type(value, struct welcome);
 } welcomes SEC(".maps");
 
+static __always_inline bool is_for(const struct welcome *w, const struct flow *f)
+{
+	return w->cookie == cookie && w->flow.src == f->src && w->flow.dst == f->dst && w->flow.dport == f->dport;
+}
+
+static __always_inline struct welcome *welcome_place(const struct flow *f)
+{
+	return place_of(&welcomes, WELCOME_BITS, &(struct flow){f->src, f->dst, 0, f->dport});
+}
+
 static __always_inline void welcome(const struct packet *p)
 {
-	struct flow f = {p->flow.src, p->flow.dst, 0, p->flow.dport};
-	struct welcome *w = place_of(&welcomes, WELCOME_BITS, &f);
+	struct welcome *w = welcome_place(&p->flow);
+	if (w && !(is_for(w, &p->flow) && p->now < w->barred_until))
+		*w = (struct welcome){cookie, p->now + hold, 0, p->flow};
+}
+
+// bar keeps a client's connections to a server's port in conntrack, because the rules have translated
+// one to it. NAT can avoid only those client ports that conntrack knows.
+static __always_inline void bar(const struct flow *f, __u64 now)
+{
+	struct welcome *w = welcome_place(f);
 	if (w)
-		*w = (struct welcome){cookie, p->now + hold, f};
+		*w = (struct welcome){cookie, 0, now + JIFFIES(BARRED_MS), *f};
 }
 
 static __always_inline bool is_welcome(const struct packet *p)
 {
-	struct flow f = {p->flow.src, p->flow.dst, 0, p->flow.dport};
-	const struct welcome *w = place_of(&welcomes, WELCOME_BITS, &f);
-	return w && p->now < w->until && w->cookie == cookie && same(&w->flow, &f);
+	const struct welcome *w = welcome_place(&p->flow);
+	return w && p->now < w->until && is_for(w, &p->flow);
 }
 
-// arrive begins a visit with a SYN. known: the place has an earlier connection with the same ports.
-static __always_inline bool arrive(const struct packet *p, struct visit *v, __u32 state, bool known)
+// may_leave tells whether a task's SYN may begin a visit. The server has to be on a node that the host
+// bypass reaches, so an agent runs. And conntrack must not use these ports for another connection.
+static __always_inline bool may_leave(struct __sk_buff *skb, const struct packet *p)
 {
-	if (!p->bypassed || !is_welcome(p)) {
+	const struct hop *r = route_to(skb, p->flow.dst, 0);
+	if (!r || r->dev != vxlan || p->size > r->mtu || !copy_of(vni, r->macs, 0))
+		return false;
+	struct flow answer = reversed(&p->flow);
+	struct tracked c;
+	return !is_tracked(skb, &answer, &c);
+}
+
+// begin begins a visit with a SYN. known: the place has an earlier connection with the same ports.
+static __always_inline bool begin(struct __sk_buff *skb, const struct packet *p, struct visit *v, const struct flow *f, __u32 state, bool known)
+{
+	bool inward = p->from == vxlan;
+	bool free = !(state & (FILLING | IN_USE)) || ((state & DONE) == DONE && p->now >= v->until);
+	if (!(known || free) || !is_welcome(p) || !(inward ? p->bypassed : may_leave(skb, p))) {
 		if (known)
 			__sync_val_compare_and_swap(&v->state, state, 0);
 		return false;
 	}
-	bool free = !(state & (FILLING | IN_USE)) || ((state & DONE) == DONE && p->now >= v->until);
-	if (!(known || free) || __sync_val_compare_and_swap(&v->state, state, FILLING) != state)
+	if (__sync_val_compare_and_swap(&v->state, state, FILLING) != state)
 		return false;
 	v->cookie = cookie;
-	v->flow = p->flow;
-	__sync_lock_test_and_set(&v->state, IN_USE);
+	v->flow = *f;
+	__sync_lock_test_and_set(&v->state, inward ? IN_USE : IN_USE | OUTWARD);
 	return true;
 }
 
 // visiting tells whether a TCP packet belongs to a visit, and notes how far the visit is.
-static __always_inline bool visiting(const struct packet *p, bool inward)
+static __always_inline bool visiting(struct __sk_buff *skb, const struct packet *p)
 {
+	bool inward = p->from == vxlan;
 	struct flow f = inward ? p->flow : reversed(&p->flow);
 	struct visit *v = place_of(&visits, VISITS_BITS, &f);
 	if (!v)
@@ -85,12 +123,18 @@ static __always_inline bool visiting(const struct packet *p, bool inward)
 	__u32 state = *(volatile __u32 *)&v->state;
 	bool known = state & IN_USE && v->cookie == cookie && same(&v->flow, &f);
 	if (p->flags == SYN)
-		return arrive(p, v, state, known);
+		return begin(skb, p, v, &f, state, known);
 	if (!known)
 		return false;
-	__u32 news = inward ? ACKED : 0;
+	struct tracked c;
+	if (inward && (state & (DONE | OUTWARD)) == (DONE | OUTWARD) && is_tracked(skb, &f, &c)) { // NAT has reused its ports
+		__sync_val_compare_and_swap(&v->state, state, 0);
+		return false;
+	}
+	bool of_client = inward == !(state & OUTWARD);
+	__u32 news = of_client ? ACKED : 0;
 	if (p->flags & (FIN | RST)) {
-		news |= p->flags & RST ? DONE : inward ? CLIENT_DONE : SERVER_DONE;
+		news |= p->flags & RST ? DONE : of_client ? CLIENT_DONE : SERVER_DONE;
 		v->until = p->now + hold;
 	}
 	// If the agent has just handed the visit over, conntrack has to see this.
