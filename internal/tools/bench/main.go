@@ -46,7 +46,7 @@ func main() {
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each traffic variant")
 	flag.IntVar(&b.seconds, "seconds", 2, "length of one measurement")
 	onlyOverlay := flag.Bool("overlay", false, "measure traffic between nodes alone, in short samples, beside plain VXLAN, alone and with a bridge, and Docker's overlay")
-	flag.StringVar(&b.fastPath, "fast-path", "auto", "with -overlay: the agents' --fast-path, auto, network or off")
+	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path for traffic: auto, network or off")
 	flag.BoolVar(&b.compare, "compare", true, "with -overlay: measure plain VXLAN and Docker's overlay, too")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
 	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,500,2000")
@@ -122,7 +122,7 @@ func (b *bench) run() (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "3", "--data-path", b.dataPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "3", "--data-path", b.dataPath, "--agent-arg=--fast-path="+b.fastPath); err != nil {
 		return err
 	}
 	if _, err := b.on("node1", "shoal", "net", "create", "app"); err != nil {

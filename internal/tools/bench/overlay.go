@@ -110,6 +110,9 @@ func (b *bench) overlay() (err error) {
 	}
 
 	published := []way{{"host mode", outside, "172.30.0.2", 8080}, {"at another node", outside, "172.30.0.1", 8081}}
+	if b.compare {
+		published = append(published, way{"host mode behind a router", outside, routedNode, 8080})
+	}
 	rows := []struct {
 		name string
 		get  func(way) (float64, error)
@@ -118,7 +121,7 @@ func (b *bench) overlay() (err error) {
 		{"1 TCP stream, Gbit/s", func(w way) (float64, error) { return w.bulk(1) }, between},
 		{"8 TCP streams, Gbit/s", func(w way) (float64, error) { return w.bulk(8) }, between},
 		{"new connections/s", way.connections, between},
-		{"published port, connections/s", way.connections, published},
+		{"published port", way.connections, published},
 	}
 	for _, w := range slices.Concat(between, published) { // until each server listens
 		for start := time.Now(); ; time.Sleep(100 * time.Millisecond) {
@@ -149,17 +152,19 @@ func (b *bench) overlay() (err error) {
 	}
 	fmt.Printf("| --fast-path %s | %s | ratio | %s | ratio | %s | ratio |\n|---|---|---|---|---|---|---|\n", b.fastPath, rows[0].name, rows[1].name, rows[2].name)
 	for _, w := range between {
-		fmt.Println(tableRow(w.name, got[:3]))
+		fmt.Println(tableRow(w.name, between[0].name, got[:3]))
 	}
-	g := got[3]
-	fmt.Printf("\n| | host mode | at another node | ratio |\n|---|---|---|---|\n| %s | %.0f | %.0f | %s |\n\n", rows[3].name,
-		median(g["host mode"]), median(g["at another node"]), ratio(g["at another node"], g["host mode"]))
+	fmt.Printf("\n| published port | connections/s | ratio |\n|---|---|---|\n")
+	for _, w := range published {
+		fmt.Println(tableRow(w.name, published[0].name, got[3:]))
+	}
+	fmt.Println()
 	return nil
 }
 
 // tableRow has a way's median in each measurement, and its ratio to the way that it is compared with.
-func tableRow(name string, got []map[string][]float64) string {
-	row, base := "| "+name+" |", "underlay"
+func tableRow(name, base string, got []map[string][]float64) string {
+	row := "| " + name + " |"
 	if name == "VIP" {
 		row, base = "| VIP (ratio to direct) |", "direct"
 	}
@@ -218,7 +223,7 @@ func ratio(xs, ys []float64) string {
 
 // others makes what the overlay is compared with: VXLAN with a bridge between namespaces on node1
 // and node2, and VXLAN alone between two more machines on the underlay, which have no rules at all.
-// It also makes two machines for Docker.
+// It also makes two machines for Docker, and a router.
 func (b *bench) others() error {
 	for n := 1; n <= 2; n++ {
 		node, ns, bare, wire := b.ns(fmt.Sprintf("node%d", n)), b.ns(fmt.Sprintf("bridged%d", n)), b.ns(fmt.Sprintf("bare%d", n)), b.ns("underlay")
@@ -254,11 +259,38 @@ func (b *bench) others() error {
 			}
 		}
 	}
+	return b.router()
+}
+
+// A client outside and node2 have these addresses for each other. Packets between them pass the router.
+const routedClient, routedNode = "172.31.0.1", "172.31.0.2"
+
+// router makes a machine on the underlay that only forwards. No entry node can do less.
+func (b *bench) router() error {
+	ns, wire, node := b.ns("router"), b.ns("underlay"), b.ns("node2")
+	for _, line := range []string{
+		fmt.Sprintf("netns add %s", ns),
+		fmt.Sprintf("-n %s link add benchrouter type veth peer name eth0 netns %s", wire, ns),
+		fmt.Sprintf("-n %s link set benchrouter master br0 up", wire),
+		fmt.Sprintf("-n %s addr add 172.30.0.220/24 dev eth0", ns),
+		fmt.Sprintf("-n %s link set eth0 up", ns),
+		fmt.Sprintf("netns exec %s sysctl -q net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0", ns),
+		fmt.Sprintf("-n %s route add %s via 172.30.0.254", ns, routedClient),
+		fmt.Sprintf("-n %s route add %s via 172.30.0.2", ns, routedNode),
+		fmt.Sprintf("-n %s addr add %s/32 dev lo", wire, routedClient),
+		fmt.Sprintf("-n %s route add %s via 172.30.0.220 src %s", wire, routedNode, routedClient),
+		fmt.Sprintf("-n %s addr add %s/32 dev lo", node, routedNode),
+		fmt.Sprintf("-n %s route add %s via 172.30.0.220", node, routedClient),
+	} {
+		if err := ip(line); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
 func (b *bench) removeOthers() (err error) {
-	for _, name := range []string{"bridged1", "bridged2", "bare1", "bare2", "docker1", "docker2"} {
+	for _, name := range []string{"bridged1", "bridged2", "bare1", "bare2", "docker1", "docker2", "router"} {
 		if _, serr := os.Stat("/run/netns/" + string(b.ns(name))); serr == nil {
 			err = errors.Join(err, ip("netns del "+string(b.ns(name))))
 		}
