@@ -435,5 +435,10 @@ func (s *Server) containerPrune(w http.ResponseWriter, r *http.Request) error {
 		}
 		out.ContainersDeleted = append(out.ContainersDeleted, t.Id)
 	}
+	for _, id := range out.ContainersDeleted {
+		if err := s.gone(r.Context(), id); err != nil {
+			return err
+		}
+	}
 	return ok(w, out)
 }
