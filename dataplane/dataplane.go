@@ -373,10 +373,10 @@ func vipsGone(was, is *spec.View) map[string][]netip.Addr {
 	}
 	out := map[string][]netip.Addr{}
 	for _, s := range was.Services {
-		i, there := slices.BinarySearchFunc(is.Services, s.ID, func(s spec.Service, id string) int { return strings.Compare(s.ID, id) })
+		now, _ := is.Service(s.ID)
 		for _, v := range s.VIPs {
 			for _, a := range v.Addrs {
-				if there && has(is.Services[i], v.Network, a) || slices.ContainsFunc(is.Services, func(s spec.Service) bool { return has(s, v.Network, a) }) {
+				if has(now, v.Network, a) || slices.ContainsFunc(is.Services, func(s spec.Service) bool { return has(s, v.Network, a) }) {
 					continue
 				}
 				out[v.Network] = append(out[v.Network], a)

@@ -140,10 +140,8 @@ func DesiredSockets(v *spec.View, servers func(spec.Network) []Server) Sockets {
 
 // callers returns a task's caller for each IPv4 subnet of a network.
 func callers(v *spec.View, n spec.Network, b *spec.Sandbox) (out []Caller) {
-	var own []netip.Addr
-	if i, ok := slices.BinarySearchFunc(v.Services, b.Service, func(s spec.Service, id string) int { return strings.Compare(s.ID, id) }); ok {
-		own = v.Services[i].VIPsOn(n.ID)
-	}
+	service, _ := v.Service(b.Service) // a single task has none, and so no virtual IP
+	own := service.VIPsOn(n.ID)
 	for _, p := range n.Subnets {
 		if !p.Addr().Is4() {
 			continue

@@ -111,7 +111,7 @@ func Desired(v *spec.View) State {
 		}
 	}
 	known := func(id string) bool {
-		_, ok := slices.BinarySearchFunc(v.Services, id, func(s spec.Service, id string) int { return strings.Compare(s.ID, id) })
+		_, ok := v.Service(id)
 		return ok
 	}
 	add := func(network, service string, addrs []netip.Addr) {

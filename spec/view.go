@@ -195,6 +195,15 @@ func (v *View) Network(id string) (Network, bool) {
 	return v.Networks[i], true
 }
 
+// Service returns a service by ID.
+func (v *View) Service(id string) (Service, bool) {
+	i, ok := slices.BinarySearchFunc(v.Services, id, func(s Service, id string) int { return strings.Compare(s.ID, id) })
+	if !ok {
+		return Service{}, false
+	}
+	return v.Services[i], true
+}
+
 // VXLAN's overhead in bytes: an inner Ethernet header (14), VXLAN (8), UDP (8)
 // and the outer IP header, 20 or 40 (RFC 7348, section 5).
 const (
