@@ -269,8 +269,7 @@ func (w world) listen(task string) (l *net.TCPListener) {
 // connectFromOnePort connects task a to the virtual IP, which has to lead to l.
 func (w world) connectFromOnePort(l *net.TCPListener) (client, server *net.TCPConn) {
 	w.Helper()
-	d := net.Dialer{LocalAddr: &net.TCPAddr{Port: 5000}, Deadline: time.Now().Add(20 * time.Second),
-		Control: func(_, _ string, c syscall.RawConn) error { return turnOn(c, unix.SOL_SOCKET, unix.SO_REUSEADDR) }}
+	d := net.Dialer{LocalAddr: &net.TCPAddr{Port: 5000}, Deadline: time.Now().Add(20 * time.Second), Control: reuseAddr}
 	for {
 		client, server, err := w.dial(d, addrVIP, l)
 		if err == nil {

@@ -8,6 +8,49 @@ import (
 	"time"
 )
 
+// dialer makes one connection.
+type dialer func() (client, server *net.TCPConn, err error)
+
+// direct connects task a to l by b's own address.
+func direct(c *cluster, l *net.TCPListener) dialer {
+	return func() (_, _ *net.TCPConn, _ error) { return c.callFrom(0, addrB, l) }
+}
+
+// callUntil connects until a connection is a visit.
+func (c *cluster) callUntil(call dialer, isVisit func(client net.Conn) bool) (client, server *net.TCPConn) {
+	c.Helper()
+	for start := time.Now(); time.Since(start) < 20*time.Second; {
+		client, server, err := call()
+		if err != nil {
+			c.Fatal(err)
+		}
+		if isVisit(client) {
+			return client, server
+		}
+		c.reset(client, server)
+	}
+	c.Fatal("no connection becomes a visit")
+	return nil, nil
+}
+
+// obeys adds a rule to a network's namespace, and waits until it refuses a client that connects all the time.
+func (c *cluster) obeys(netns string, call dialer) {
+	c.Helper()
+	c.sh(`ip netns exec @%s nft add rule ip test forward tcp dport 80 reject with tcp reset`, netns)
+	for start := time.Now(); ; {
+		client, server, err := call()
+		if err != nil {
+			if !strings.Contains(err.Error(), "refused") {
+				c.Fatal(err)
+			}
+			return
+		} else if time.Since(start) > 10*time.Second {
+			c.Fatal("the client still connects")
+		}
+		c.reset(client, server)
+	}
+}
+
 // isOutward reports whether a connection is a visit on the first node.
 func (c *cluster) isOutward(client net.Conn) bool {
 	port, all := portOf(client), c.nodes[0].visits.all
@@ -22,18 +65,7 @@ func (c *cluster) isOutward(client net.Conn) bool {
 // outward connects to b's own address until a connection is a visit on the first node.
 func (c *cluster) outward(l *net.TCPListener) (client, server *net.TCPConn) {
 	c.Helper()
-	for start := time.Now(); time.Since(start) < 20*time.Second; {
-		client, server, err := c.callFrom(0, addrB, l)
-		if err != nil {
-			c.Fatal(err)
-		}
-		if c.isOutward(client) {
-			return client, server
-		}
-		c.reset(client, server)
-	}
-	c.Fatal("no connection becomes a visit")
-	return nil, nil
+	return c.callUntil(direct(c, l), c.isOutward)
 }
 
 // TestOutwardVisits: the client's node sees few packets of many connections, and a new rule stops them.
@@ -55,19 +87,7 @@ func TestOutwardVisits(t *testing.T) {
 	}
 	c.spoof()
 	c.reset(c.outward(l))
-	c.sh(`ip netns exec @net1 nft add rule ip test forward tcp dport 80 reject with tcp reset`)
-	for start := time.Now(); ; {
-		client, server, err := c.callFrom(0, addrB, l)
-		if err != nil {
-			if !strings.Contains(err.Error(), "refused") {
-				t.Fatal(err)
-			}
-			return
-		} else if time.Since(start) > 10*time.Second {
-			t.Fatal("the client still connects")
-		}
-		c.reset(client, server)
-	}
+	c.obeys("net1", direct(c, l))
 }
 
 // TestOutwardVisitsAreHandedOver: conntrack learns that the client is on this node.

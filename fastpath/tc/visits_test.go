@@ -2,7 +2,6 @@ package tc
 
 import (
 	"net"
-	"strings"
 	"testing"
 	"time"
 	"unsafe"
@@ -33,21 +32,15 @@ func (w world) call(l *net.TCPListener) (client, server *net.TCPConn, err error)
 // visit connects until a connection is a visit on the second node.
 func (c *cluster) visit(l *net.TCPListener) (client, server *net.TCPConn) {
 	c.Helper()
-	for start := time.Now(); time.Since(start) < 20*time.Second; {
-		client, server, err := c.call(l)
-		if err != nil {
-			c.Fatal(err)
-		}
+	return c.callUntil(func() (_, _ *net.TCPConn, _ error) { return c.call(l) }, func(client net.Conn) bool {
 		port, all := portOf(client), c.nodes[1].visits.all
 		for i := range all {
 			if v := &all[i]; v.flow.sport == [2]byte{byte(port >> 8), byte(port)} && v.state.Load()&(visitInUse|visitDone) == visitInUse {
-				return client, server
+				return true
 			}
 		}
-		c.reset(client, server)
-	}
-	c.Fatal("no connection becomes a visit")
-	return nil, nil
+		return false
+	})
 }
 
 // TestVisits: the server's node sees few packets of a client's many connections, and remembers none
@@ -83,19 +76,7 @@ func TestVisits(t *testing.T) {
 func TestVisitsObeyRules(t *testing.T) {
 	c, l := buildVisited(t)
 	c.visit(l)
-	c.sh(`ip netns exec @net2 nft add rule ip test forward tcp dport 80 reject with tcp reset`)
-	for start := time.Now(); ; {
-		client, server, err := c.call(l)
-		if err != nil {
-			if !strings.Contains(err.Error(), "refused") {
-				t.Fatal(err)
-			}
-			return
-		} else if time.Since(start) > 10*time.Second {
-			t.Fatal("the client still connects")
-		}
-		c.reset(client, server)
-	}
+	c.obeys("net2", func() (_, _ *net.TCPConn, _ error) { return c.call(l) })
 }
 
 // TestVisitsAreHandedOver: conntrack learns of silent visits, and who their client is. So rules that
