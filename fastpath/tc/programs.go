@@ -145,7 +145,7 @@ func (ps *programs) get(name string) (*ebpf.Program, error) {
 	return ps.loaded[name], ps.failed
 }
 
-// hasNAT reports whether programs can translate connections. Before Linux 6.4 they can't ask themselves.
+// hasNAT reports whether programs can translate connections. On Linux 6.1 they can't ask themselves.
 func (ps *programs) hasNAT() bool {
 	has := func(types *btf.Spec, err error) bool {
 		var fn *btf.Func
