@@ -20,7 +20,6 @@ var ignored = map[string]string{
 	"cgroup_parent":       "",
 	"cgroupns_mode":       "",
 	"container_name":      "other services reach it by the service's name",
-	"depends_on":          "services start together, and are restarted until they find each other",
 	"develop":             "",
 	"device_cgroup_rules": "",
 	"domainname":          "use hostname",

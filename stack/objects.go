@@ -33,6 +33,9 @@ type Objects struct {
 	Blobs    []Blob // secrets, then configs
 	Needs    []Need
 	Services []Service
+	// DependsOn lists the services that each service waits for, by full names. It has no cycles, and names
+	// only members of Services.
+	DependsOn map[string][]Dependency `json:",omitempty"`
 }
 
 // Blob is a secret or a config.
@@ -107,7 +110,9 @@ func (f *File) Objects(stack string) (*Objects, error) {
 		}
 		out.Services = append(out.Services, s)
 	}
-	return out, errors.Join(errs...)
+	var err error
+	out.DependsOn, err = f.dependencies(stack)
+	return out, errors.Join(append(errs, err)...)
 }
 
 // An at is an error about a key of a service.
