@@ -959,7 +959,7 @@ func (a *Agent) newMember(ident *identity, creds *peer.Credentials) (*member, er
 	if err != nil {
 		return nil, err
 	}
-	m.evicted, m.metrics = a.evicted, a.metrics
+	m.evicted, m.metrics, m.mover = a.evicted, a.metrics, newMover(&nodeAPI{a}, m)
 	return m, nil
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -64,6 +65,7 @@ type member struct {
 	tasks    *tasks
 	sessions sessions
 	images   imageKeeper
+	mover    *mover.Mover // nil: the node has no volumes
 	dns      *dns.Server
 	data     *dataplane.Dataplane
 
@@ -292,6 +294,7 @@ func (m *member) start() error {
 	m.wg.Go(m.certLoop)
 	m.wg.Go(m.keepFiles)
 	m.wg.Go(m.imagesLoop)
+	m.wg.Go(func() { m.mover.Run(m.ctx) })
 	m.wg.Go(m.pathLoop)
 	m.wg.Go(m.claimLoop)
 	m.wg.Go(m.keepGiven)
@@ -633,6 +636,7 @@ func (m *member) report() error {
 		return err
 	}
 	m.answer()
+	m.mover.Changed(resp.Msg.VolumesIndex)
 	if m.images.reported(req.ImagesSum, resp.Msg.WantImages); resp.Msg.WantImages {
 		wake(m.reportWake)
 	}

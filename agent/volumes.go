@@ -13,7 +13,9 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/mover"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -36,6 +38,63 @@ func (a *nodeAPI) usedVolumes(ctx context.Context) (map[string][]string, error) 
 		return nil, imageError(err)
 	}
 	return used, nil
+}
+
+// volumeUsers names the tasks that have a volume. With running, it leaves out those that have ended.
+func (a *nodeAPI) volumeUsers(ctx context.Context, name string, running bool) ([]string, error) {
+	used, err := a.usedVolumes(ctx)
+	if err != nil || len(used[name]) == 0 || !running {
+		return used[name], err
+	}
+	m, err := a.need(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.adopted(ctx, m); err != nil {
+		return nil, err
+	}
+	ended := map[string]bool{}
+	for id, st := range m.tasks.statuses() {
+		if t, _, ok := m.tasks.find(id); ok && st.State.Ended() {
+			ended[t.Name] = true
+		}
+	}
+	return slices.DeleteFunc(used[name], func(task string) bool { return ended[task] }), nil
+}
+
+// newMover returns the part of a node that moves its volumes.
+func newMover(a *nodeAPI, m *member) *mover.Mover {
+	return mover.New(mover.Config{
+		Node: m.ident.NodeID, Store: a.cfg.Volumes, Managers: m.client, Users: a.volumeUsers, Log: m.log,
+		Dial: func(node string) shoalv1connect.NodeClient {
+			// A local network is faster than gzip.
+			return shoalv1connect.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
+		},
+		Checkpoint: func() {
+			m.mu.Lock()
+			now := m.assigned
+			m.mu.Unlock()
+			if now.known() {
+				m.saveAssignment(now)
+			}
+		},
+	})
+}
+
+// tellVolumes has the leader know this node's volumes, so that a service that is created next finds them.
+func (a *nodeAPI) tellVolumes(ctx context.Context) {
+	if m := a.current(); m != nil {
+		m.mover.Tell(ctx)
+	}
+}
+
+// VolumeRead sends the changes of a volume to the node that it is moved to.
+func (a *nodeAPI) VolumeRead(ctx context.Context, stream *connect.BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error {
+	m, err := a.need(ctx)
+	if err != nil {
+		return connect.NewError(connect.CodeUnavailable, err)
+	}
+	return m.mover.Serve(ctx, stream)
 }
 
 func wireVolume(v volume.Volume, used []string) *shoalv1.Volume {
@@ -64,7 +123,7 @@ func (a *nodeAPI) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.Vol
 }
 
 // VolumeCreate makes a volume; one that is there is as good.
-func (a *nodeAPI) VolumeCreate(_ context.Context, req *connect.Request[shoalv1.VolumeCreateRequest]) (*connect.Response[shoalv1.VolumeCreateResponse], error) {
+func (a *nodeAPI) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.VolumeCreateRequest]) (*connect.Response[shoalv1.VolumeCreateResponse], error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
@@ -82,6 +141,7 @@ func (a *nodeAPI) VolumeCreate(_ context.Context, req *connect.Request[shoalv1.V
 	if err != nil {
 		return nil, imageError(err)
 	}
+	a.tellVolumes(ctx)
 	return connect.NewResponse(&shoalv1.VolumeCreateResponse{Volume: wireVolume(v, nil)}), nil
 }
 
@@ -91,10 +151,8 @@ func (a *nodeAPI) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1
 	if err != nil {
 		return nil, err
 	}
-	users := func(ctx context.Context) ([]string, error) {
-		used, err := a.usedVolumes(ctx)
-		return used[req.Msg.Name], err
-	}
+	users := func(ctx context.Context) ([]string, error) { return a.volumeUsers(ctx, req.Msg.Name, false) }
+	defer a.tellVolumes(ctx)
 	if err := s.RemoveUnused(ctx, req.Msg.Name, users); err != nil && (!req.Msg.Force || !errors.Is(err, volume.ErrNotFound)) {
 		return nil, imageError(err)
 	}
@@ -143,26 +201,8 @@ func (a *nodeAPI) VolumeImport(ctx context.Context, stream *connect.ClientStream
 		}
 		return nil, io.EOF
 	}}
-	running := func(ctx context.Context) ([]string, error) {
-		used, err := a.usedVolumes(ctx)
-		if err != nil || len(used[name]) == 0 {
-			return nil, err
-		}
-		m, err := a.need(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if err := a.adopted(ctx, m); err != nil {
-			return nil, err
-		}
-		ended := map[string]bool{}
-		for id, st := range m.tasks.statuses() {
-			if t, _, ok := m.tasks.find(id); ok && st.State.Ended() {
-				ended[t.Name] = true
-			}
-		}
-		return slices.DeleteFunc(used[name], func(task string) bool { return ended[task] }), nil
-	}
+	running := func(ctx context.Context) ([]string, error) { return a.volumeUsers(ctx, name, true) }
+	defer a.tellVolumes(ctx)
 	defer a.idleVolume(ctx, s, name)
 	if err := s.Replace(ctx, name, in, running); err != nil {
 		return nil, imageError(fmt.Errorf("import volume %s: %w", name, err))
@@ -174,10 +214,7 @@ func (a *nodeAPI) VolumeImport(ctx context.Context, stream *connect.ClientStream
 func (a *nodeAPI) idleVolume(ctx context.Context, s *volume.Store, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idleTimeout)
 	defer cancel()
-	users := func(ctx context.Context) ([]string, error) {
-		used, err := a.usedVolumes(ctx)
-		return used[name], err
-	}
+	users := func(ctx context.Context) ([]string, error) { return a.volumeUsers(ctx, name, false) }
 	if err := s.Idle(ctx, name, users); err != nil {
 		a.log.Warn("can't unmount an unused volume", "volume", name, "error", err)
 	}

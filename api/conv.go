@@ -241,7 +241,7 @@ func ServiceSpec(s spec.ServiceSpec) *shoalv1.ServiceSpec {
 		RestartDelayMs: s.RestartDelay.Milliseconds(), RestartMax: int32(s.RestartMax), Ports: Ports(s.Ports), ListenTimeoutMs: s.ListenTimeout.Milliseconds(),
 		Update: UpdateConfig(s.Update), Rollback: UpdateConfig(s.Rollback), ForceUpdate: s.ForceUpdate,
 		Mode: s.Mode, Spread: s.Spread, MaxPerNode: int32(s.MaxPerNode), RestartCondition: s.RestartCondition, RestartWindowMs: s.RestartWindow.Milliseconds(), MaxConcurrent: int32(s.MaxConcurrent), Docker: s.Docker, Platforms: s.Platforms,
-		AllowFrom: s.AllowFrom, AllowTo: s.AllowTo, Attach: s.Attach,
+		AllowFrom: s.AllowFrom, AllowTo: s.AllowTo, Attach: s.Attach, OnMissingVolume: s.OnMissingVolume,
 		Balance: Balance(s.Balance)}
 }
 
@@ -261,7 +261,7 @@ func ToServiceSpec(s *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
 		RestartDelay: time.Duration(s.GetRestartDelayMs()) * time.Millisecond, RestartMax: int(s.GetRestartMax()), ListenTimeout: time.Duration(s.GetListenTimeoutMs()) * time.Millisecond,
 		Update: ToUpdateConfig(s.GetUpdate()), Rollback: ToUpdateConfig(s.GetRollback()), ForceUpdate: s.GetForceUpdate(),
 		Mode: s.GetMode(), Spread: s.GetSpread(), MaxPerNode: int(s.GetMaxPerNode()), RestartCondition: s.GetRestartCondition(), RestartWindow: time.Duration(s.GetRestartWindowMs()) * time.Millisecond, MaxConcurrent: int(s.GetMaxConcurrent()), Docker: s.GetDocker(), Platforms: s.GetPlatforms(),
-		AllowFrom: s.GetAllowFrom(), AllowTo: s.GetAllowTo(), Attach: s.GetAttach(),
+		AllowFrom: s.GetAllowFrom(), AllowTo: s.GetAllowTo(), Attach: s.GetAttach(), OnMissingVolume: s.GetOnMissingVolume(),
 		Balance: ToBalance(s.GetBalance())}, err
 }
 

@@ -464,13 +464,13 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 // the same again.
 func repeatable(path string) bool {
 	verb := peer.Verb(path)
-	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "TaskBlobs", "CheckEndpoints", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
+	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "SyncVolumes", "TaskBlobs", "CheckEndpoints", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
 }
 
 // creates tells which calls make an object with an ID of its own.
 func creates(path string) bool {
 	verb := peer.Verb(path)
-	return verb == "CreateNetwork" || verb == "CreateService" || verb == "CreateTask" || verb == "CreateBlob"
+	return verb == "CreateNetwork" || verb == "CreateService" || verb == "CreateTask" || verb == "CreateBlob" || verb == "MoveVolume"
 }
 
 // again tells whether a call whose end is not known may be made again.

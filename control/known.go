@@ -19,7 +19,7 @@ import (
 // which may be newer than the leader, and mean the same without it. In a user's
 // command it is what was asked for, and to do the rest in silence is worse than
 // nothing: a command line of a newer version may reach an older leader.
-var tolerant = []string{"JoinNode", "Report", "RenewCertificate", "LeaveNode", "AdmitManager", "Assignments"}
+var tolerant = []string{"JoinNode", "Report", "RenewCertificate", "LeaveNode", "AdmitManager", "Assignments", "SyncVolumes"}
 
 // known is an interceptor that refuses users' calls with fields which this build does
 // not know.

@@ -124,6 +124,7 @@ type Manager struct {
 	dark       map[string][]string                       // by node: those that do not answer it over VXLAN
 	images     map[string]heldImages                     // by node; nil: this manager does not lead
 	attaching  attaching                                 // has its own lock
+	moving     moveProgress                              // has its own lock
 	reports    *budgets                                  // nil: it has never led
 	halting    map[string]bool                           // by node: its machine goes down
 	wakeNodes  chan struct{}                             // size 1

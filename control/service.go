@@ -332,7 +332,7 @@ func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.Li
 
 func taskInfo(st *state.State, t spec.Task, faults map[string][]*shoalv1.NodeFault) *shoalv1.Task {
 	w := api.Task(t)
-	w.Faults, w.Revision = faults[t.ID], st.TaskRevision(t.ID)
+	w.Faults, w.Revision, w.VolumeNote = faults[t.ID], st.TaskRevision(t.ID), st.VolumeNote(t.ID)
 	return w
 }
 
@@ -558,9 +558,11 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		return nil, errNotLeader()
 	}
 	var known spec.Node
+	var volumes uint64
 	var err error
 	s.m.fsm.read(func(st *state.State) {
 		var ok bool
+		volumes = st.VolumesIndex(r.Node)
 		if known, ok = st.NodeByID(r.Node); !ok {
 			err = &state.NotFoundError{Kind: "node", Ref: r.Node}
 		}
@@ -622,7 +624,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	if r.TasksKnown {
 		s.m.tells(r.Node)
 	}
-	return connect.NewResponse(&shoalv1.ReportResponse{WantImages: s.m.holds(r)}), nil
+	return connect.NewResponse(&shoalv1.ReportResponse{WantImages: s.m.holds(r), VolumesIndex: volumes}), nil
 }
 
 // CheckEndpoints tells a node what the managers did not give of what others say they

@@ -225,6 +225,9 @@ type ServiceSpec struct {
 	// Attach lists selectors, label=KEY or label=KEY=VALUE. A service with any runs no program.
 	// Its backends are the attached containers ([Owner]) on its networks that match all of them.
 	Attach []string `json:"attach,omitempty" level:"7"`
+	// OnMissingVolume says what a replica does if the node with its own volume can't take it: MissingVolumeWait or
+	// MissingVolumeEmpty. Empty: it waits, unless the service was stored before feature level 8.
+	OnMissingVolume string `json:"on_missing_volume,omitempty" level:"8"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].
@@ -326,7 +329,7 @@ func (s ServiceSpec) Validate() error {
 	if (s.ListenTimeout < 0 && s.ListenTimeout != NoListenTimeout) || s.ListenTimeout%time.Millisecond != 0 {
 		return fmt.Errorf("service %s: listen timeout %s: use a whole number of milliseconds, like 90s", s.Name, s.ListenTimeout)
 	}
-	if err := s.validateBalance(); err != nil {
+	if err := cmp.Or(s.validateBalance(), s.validateOnMissingVolume()); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	if len(s.Docker) > MaxDocker {

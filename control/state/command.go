@@ -60,6 +60,9 @@ type Command struct {
 	UpdateTask *UpdateTask `json:"update_task,omitempty" level:"5"`
 
 	SetEncryption *SetEncryption `json:"set_encryption,omitempty" level:"6"`
+
+	ReportVolumes *ReportVolumes `json:"report_volumes,omitempty" level:"8"`
+	MoveVolume    *MoveVolume    `json:"move_volume,omitempty" level:"8"`
 }
 
 // Cluster is what is fixed at init.

@@ -34,8 +34,8 @@
 //   - an ended task is replaced after a delay (100 ms doubling to 30 s, from
 //     the start again after a run of 10 s). The delay is counted with the
 //     leader's clock: the replacement is pending until then, and a node whose
-//     clock is wrong does not matter. It then goes where there is room, not
-//     necessarily where it was.
+//     clock is wrong does not matter. It then goes where there is room, or
+//     where its volumes are (volumeplace.go).
 //   - a task on a node that is down is lost, and replaced at once. If the node
 //     returns before the replacement found a place, the task is revived;
 //     else the node is told to stop it. What the node says later of how such a

@@ -69,6 +69,7 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	// These only the managers look at.
 	sp.Update, sp.Rollback, sp.ForceUpdate, sp.Constraints, sp.Platforms, sp.Docker = nil, nil, 0, nil, nil, ""
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
+	sp.OnMissingVolume = ""
 	level, _ := NeedOf(sp)
 	if s.level >= 5 && sp.Task.MountTemplates() {
 		level = max(level, 5) // older nodes take templates of bind mounts as they are
@@ -126,6 +127,14 @@ func (s *State) stays(v *service, t *task) bool {
 	if t.Node == "" {
 		return true
 	}
+	return !s.leaves(t) && allow(s.rulesOf(v), s.nodes[t.Node].Node)
+}
+
+// leaves reports whether a task has to leave its node, whatever becomes of its service.
+func (s *State) leaves(t *task) bool {
+	if t.Node == "" {
+		return false
+	}
 	n := s.nodes[t.Node]
-	return keeps(n) && allow(s.rulesOf(v), n.Node)
+	return n == nil || s.evicted(t) || !keeps(n) && !s.anchored(s.services[t.Service], t.Slot, n)
 }

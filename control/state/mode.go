@@ -49,8 +49,17 @@ func modeOf(sp spec.ServiceSpec) mode {
 type replicated struct{}
 
 func (replicated) shrink(p *planner, sv *servicePlan) {
-	if k := len(p.slots) - sv.v.Spec.Replicas; k > 0 {
+	k := len(p.slots) - sv.v.Spec.Replicas
+	if k <= 0 {
+		return
+	}
+	if !sv.v.hasSlotVolumes() {
 		p.scaleDown(sv, k)
+		return
+	}
+	// The last slots go, so that the same volumes are in use after the service has been stopped or created again.
+	for i := len(p.slots) - 1; i >= sv.v.Spec.Replicas && !p.full(); i-- {
+		p.remove(sv, &p.slots[i])
 	}
 }
 

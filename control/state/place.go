@@ -11,14 +11,14 @@ import (
 // find picks a node for one more task of a service, for a slot, and counts it there.
 // Without one it returns -1 and why.
 func (p *planner) find(sv *servicePlan, slot int) (int, string) {
-	sv.home = sv.mode.home(p, slot)
 	if r := p.addressless(sv.v); r != nil {
 		return -1, r.Error()
 	}
-	i, why := p.pick(sv)
+	i, why := p.pickFor(sv, slot)
 	if i < 0 {
 		return -1, why
 	}
+	p.noteClaims(sv, slot, i)
 	for _, a := range sv.v.Spec.Networks {
 		p.room[a.Network].free--
 	}
@@ -99,7 +99,7 @@ func (p *planner) stays(sv *servicePlan, t *task) bool {
 		return true
 	}
 	i, ok := p.idx[t.Node]
-	return ok && keeps(p.nodes[i]) && (sv.stay == nil || sv.stay[i])
+	return ok && !p.s.leaves(t) && (sv.stay == nil || sv.stay[i])
 }
 
 // prepare counts tasks by node.
@@ -243,7 +243,11 @@ func (p *planner) takes(sv *servicePlan, i int) bool {
 			p.open[j] = assignable(n)
 		}
 	}
-	return p.open[i] && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) &&
+	open := p.open[i]
+	if sv != nil && sv.only != nil {
+		open = sv.only(i)
+	}
+	return open && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) &&
 		p.portTaken(sv, i) == "" && !p.enough(sv, i) && !p.short(sv, i)
 }
 

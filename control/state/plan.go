@@ -28,6 +28,7 @@ type planner struct {
 	claimed map[int][]spec.Port
 	slots   []slotPlan          // of the service at hand; kept for its memory
 	hosts   map[*network][]bool // see hosting; nil: tasks are only spread
+	claims  map[string]int      // by volume: the node of a task that this plan places with it
 }
 
 // reservation is what tasks are promised of their node.
@@ -103,10 +104,12 @@ type servicePlan struct {
 	up      updater
 	missing bool  // there are to be more slots
 	without *task // pick looks as if this one were gone
-	mode    mode
-	home    int     // of the slot that pick looks for a node for, see mode
-	here    []int   // by node: tasks that have not ended; made with counts, where they are limited
-	groups  [][]int // by preference and node, numbers less than there are nodes: which value of its label a node has
+	// only replaces the check whether a node takes new tasks; nil: the ready and active nodes do.
+	only   func(node int) bool
+	mode   mode
+	home   int     // of the slot that pick looks for a node for, see mode
+	here   []int   // by node: tasks that have not ended; made with counts, where they are limited
+	groups [][]int // by preference and node, numbers less than there are nodes: which value of its label a node has
 }
 
 // slotPlan is what is known of one active slot.

@@ -31,18 +31,27 @@ func (s *State) rebalance(v *service) error {
 		each[i] = i
 	}
 	above := make([]int, len(p.nodes)) // all in one
+	var moved []*task
 	for _, g := range append(slices.Clone(sv.groups), each) {
-		for p.move(sv, at, above, g) {
+		for t := p.move(sv, at, above, g); t != nil; t = p.move(sv, at, above, g) {
+			moved = append(moved, t)
 		}
 		above = g
+	}
+	if len(moved) > 0 && s.tracksVolumes() && v.hasSlotVolumes() {
+		return failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
+			"move one with 'shoal volume move VOLUME NODE'", v.Spec.Name)
+	}
+	for _, t := range moved {
+		t.rev = 0
 	}
 	v.Update = nil // it is over, and what is done now is by the policy for updates
 	return nil
 }
 
-// move marks one task of the fullest of the groups g that are of one group above, to
-// go to the emptiest; false if that is nowhere worth it.
-func (p *planner) move(sv *servicePlan, at [][]*task, above, g []int) bool {
+// move returns one task of the fullest of the groups g that are of one group above, to
+// go to the emptiest; nil if that is nowhere worth it.
+func (p *planner) move(sv *servicePlan, at [][]*task, above, g []int) *task {
 	type end struct{ node, crowd int }
 	most, least := map[int]end{}, map[int]end{} // by the group above
 	sizes := crowd(g, sv.counts)
@@ -65,12 +74,12 @@ func (p *planner) move(sv *servicePlan, at [][]*task, above, g []int) bool {
 			continue
 		}
 		last := len(at[from.node]) - 1
-		at[from.node][last].rev = 0
+		t := at[from.node][last]
 		at[from.node] = at[from.node][:last]
 		sv.counts[from.node]--
 		sv.counts[to.node]++
 		p.promise(sv, to.node)
-		return true
+		return t
 	}
-	return false
+	return nil
 }

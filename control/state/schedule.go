@@ -19,6 +19,7 @@ const (
 	OpRemove OpKind = "remove" // end and forget all tasks of a slot: scaled down
 	OpLost   OpKind = "lost"   // a task whose node is down
 	OpUpdate OpKind = "update" // a service's update to State
+	OpMove   OpKind = "move"   // begin the Move of a volume, or take it to its next phase
 )
 
 // ScheduleOp is one decision of [Plan]. The versions are those that it was
@@ -36,6 +37,8 @@ type ScheduleOp struct {
 	By             string `json:"by,omitempty"` // ID of the task that replaces Task
 	Message        string `json:"message,omitempty"`
 	State          string `json:"state,omitempty" level:"2"` // of an update
+	// Move is a new move, or the ID of one with its next Phase and Message.
+	Move *spec.VolumeMove `json:"move,omitempty" level:"8"`
 }
 
 // String is for logs.
@@ -47,6 +50,8 @@ func (o ScheduleOp) String() string {
 		return fmt.Sprintf("remove slot %d of service %s", o.Slot, o.Service)
 	case OpUpdate:
 		return fmt.Sprintf("update of service %s is %s", o.Service, o.State)
+	case OpMove:
+		return fmt.Sprintf("move of volumes: %+v", o.Move)
 	case OpAssign:
 		return fmt.Sprintf("assign task %s to node %s", o.Task, o.Node)
 	}
@@ -68,6 +73,8 @@ func (s *State) schedule(c *Schedule) Result {
 // scheduleOp carries out one operation, or returns false and changes nothing.
 func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 	switch op.Kind {
+	case OpMove:
+		return s.scheduleMove(op, now)
 	case OpCreate, OpRemove, OpUpdate:
 		v := s.services[op.Service]
 		if v == nil || v.removed || v.Version != op.ServiceVersion {
@@ -97,7 +104,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if s.rules >= 5 && s.occupied(v, t.Slot, t) {
 			return false
 		}
-		if t.Node != "" || t.Desired != spec.DesiredRunning || !assignable(n) || s.assign(t, n, taskNetworks(v.Spec)) != nil {
+		if t.Node != "" || t.Desired != spec.DesiredRunning || !s.accepts(v, t.Slot, n) || s.assign(t, n, taskNetworks(v.Spec)) != nil {
 			return false
 		}
 		t.Status = spec.TaskStatus{State: spec.TaskAssigned, At: now}
@@ -168,7 +175,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 	if s.rules >= 5 && op.Node != "" && s.occupied(v, op.Slot, nil) {
 		return false
 	}
-	if s.checkID("task", op.Task) != nil || (op.Node != "" && !assignable(n)) {
+	if s.checkID("task", op.Task) != nil || (op.Node != "" && !s.accepts(v, op.Slot, n)) {
 		return false
 	}
 	t := &task{seq: s.seq + 1, rev: v.rev, Task: spec.Task{ID: op.Task, Name: name,
@@ -235,6 +242,7 @@ func (s *State) removeSlot(v *service, slot int) bool {
 	for _, t := range ts {
 		s.end(t, spec.DesiredRemove)
 	}
+	s.dropHomes(v, slot)
 	return true
 }
 

@@ -262,6 +262,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
+	v.failsOver = v.failsOver && sp.OnMissingVolume == ""
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
 	s.bindService(v)
@@ -317,6 +318,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	s.renew(v)
 	s.unnameService(v)
 	s.removed[v.ID] = v
+	s.dropOrphans()
 	s.setPorts(v, nil, "")
 	s.bindService(v)
 	s.event("service", "remove", v.ID, v.Spec.Name)

@@ -39,6 +39,9 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 	}
 	p := newPlanner(s, now)
 	p.loseTasks()
+	if p.moveVolumes() {
+		return p.ops, now // the services are planned for what comes of it
+	}
 	if s.Large(LargeAbove) {
 		p.hosts = map[*network][]bool{}
 	}
@@ -126,6 +129,10 @@ func (s *State) stir(c Command) {
 		}
 	case c.CreateService != nil: // see renew
 	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.SetGossipKeys != nil:
+	case c.ReportVolumes != nil: // replicas without a node are planned anyway; see also setMovePhase
+		if n := s.nodes[c.ReportVolumes.Node]; n != nil && !keeps(n) {
+			s.stirred = s.index
+		}
 	case c.UpdateService != nil, c.RemoveService != nil:
 		ref := ""
 		if c.UpdateService != nil {

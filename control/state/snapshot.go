@@ -36,6 +36,8 @@ type snapshot struct {
 	Expelled   []string          `json:"expelled,omitempty"` // IDs of nodes
 	Level      int               `json:"level,omitempty" level:"1"`
 	Blobs      []spec.Blob       `json:"blobs,omitempty" level:"2"`
+	Volumes    []volumeSnapshot  `json:"volumes,omitempty" level:"8"`
+	Moves      []spec.VolumeMove `json:"volume_moves,omitempty" level:"8"`
 }
 
 type networkSnapshot struct {
@@ -44,10 +46,11 @@ type networkSnapshot struct {
 }
 
 type serviceSnapshot struct {
-	Service spec.Service `json:"service"`
-	Removed bool         `json:"removed,omitempty"`
-	Rev     uint64       `json:"rev"`
-	PrevRev uint64       `json:"prev_rev,omitempty" level:"2"`
+	Service   spec.Service `json:"service"`
+	Removed   bool         `json:"removed,omitempty"`
+	Rev       uint64       `json:"rev"`
+	PrevRev   uint64       `json:"prev_rev,omitempty" level:"2"`
+	FailsOver bool         `json:"fails_over,omitempty" level:"8"`
 }
 
 type taskSnapshot struct {
@@ -57,6 +60,7 @@ type taskSnapshot struct {
 	Started int64          `json:"started,omitempty"`
 	Ended   int64          `json:"ended,omitempty"`
 	Was     spec.TaskState `json:"was"`
+	Volumes taskVolumes    `json:"volumes,omitzero" level:"8"`
 }
 
 // Snapshot returns the whole state. States that the same log led to give the
@@ -88,17 +92,18 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	for _, id := range slices.Sorted(maps.Keys(s.blobs)) {
 		out.Blobs = append(out.Blobs, *s.blobs[id])
 	}
+	out.Volumes, out.Moves = s.volumes.snapshot()
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
 		parts, err = fillList(parts, "services", slices.Sorted(maps.Keys(s.services)), func(id string) any {
 			v := s.services[id]
-			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev}
+			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev, v.failsOver}
 		})
 	}
 	if err == nil {
 		tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
-		parts, err = fillList(parts, "tasks", tasks, func(t *task) any { return &taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was} })
+		parts, err = fillList(parts, "tasks", tasks, func(t *task) any { return &taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was, t.volumes} })
 	}
 	if err != nil {
 		return nil, fmt.Errorf("snapshot of the cluster's state: %w", err)
@@ -201,7 +206,7 @@ func restore(b []byte) (*State, error) {
 		s.nodes[id].expelled = true
 	}
 	for _, vs := range in.Services {
-		v := &service{Service: vs.Service, removed: vs.Removed, rev: vs.Rev, prevRev: vs.PrevRev, toAll: true}
+		v := &service{Service: vs.Service, removed: vs.Removed, rev: vs.Rev, prevRev: vs.PrevRev, failsOver: vs.FailsOver, toAll: true}
 		if err := v.Spec.Validate(); err != nil {
 			return nil, err
 		}
@@ -246,7 +251,7 @@ func restore(b []byte) (*State, error) {
 		s.blobs[b.ID] = &b
 	}
 	for _, ts := range in.Tasks {
-		t := &task{Task: ts.Task, seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended, was: ts.Was}
+		t := &task{Task: ts.Task, seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended, was: ts.Was, volumes: ts.Volumes}
 		if s.tasks[t.ID] != nil || t.seq > s.seq {
 			return nil, fmt.Errorf("task %s is duplicated, or its number %d is beyond the last one", t.Name, t.seq)
 		}
@@ -264,6 +269,9 @@ func restore(b []byte) (*State, error) {
 			}
 		}
 		s.put(t)
+	}
+	if err := s.volumes.restore(in.Volumes, in.Moves, s.index); err != nil {
+		return nil, err
 	}
 	s.reindex()
 	return s, nil

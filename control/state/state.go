@@ -24,6 +24,7 @@ type State struct {
 	tasks      map[string]*task
 	nodes      map[string]*node
 	blobs      map[string]*spec.Blob // secrets and configs
+	volumes    ledger
 
 	// Next-fit cursors.
 	lastSubnet netip.Prefix
@@ -80,6 +81,8 @@ type service struct {
 	prevRev uint64  // rev of Previous
 	tasks   []*task // by slot, then age
 	stirred uint64  // index of the last change to it or its tasks
+	// failsOver: it was stored before levelVolumes, and nobody has set OnMissingVolume since.
+	failsOver bool
 
 	networks []*network // that it is on, or was
 	toAll    bool       // its last change concerned all nodes
@@ -93,6 +96,7 @@ type task struct {
 	ended   int64          // when it was seen to have ended
 	was     spec.TaskState // before it was lost; 0: never, or its node has said since that it lives
 	heard   uint64         // index at which its node's word was the newer one of its runs; not in a snapshot, after which all is told anew
+	volumes taskVolumes
 }
 
 type node struct {
@@ -119,6 +123,7 @@ type Result struct {
 	Task    *spec.Task
 	Node    *spec.Node
 	Blob    *spec.Blob
+	Move    *spec.VolumeMove
 	Applied int // of Schedule: operations carried out
 	Skipped int // of Schedule: operations whose precondition no longer held
 }
@@ -131,6 +136,7 @@ func New() *State {
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
 		taskNames: map[string]string{}, taskFolds: map[string]int{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
 		everywhere: map[string]bool{}, svcFolds: map[string]int{}, standalone: map[string]*task{}, position: map[string]int{},
+		volumes: newLedger(),
 	}
 }
 
@@ -512,6 +518,10 @@ func (s *State) Apply(index uint64, c Command) Result {
 		return s.setGossipKeys(c.SetGossipKeys)
 	case c.SetEncryption != nil:
 		return s.setEncryption(c.SetEncryption)
+	case c.ReportVolumes != nil:
+		return s.reportVolumes(c.ReportVolumes)
+	case c.MoveVolume != nil:
+		return s.moveVolume(c.MoveVolume)
 	case c.RaiseLevel != nil:
 		return s.raiseLevel(c.RaiseLevel)
 	default:

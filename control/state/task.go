@@ -104,6 +104,7 @@ func (s *State) assign(t *task, n *node, asked []spec.NetworkAttachment) error {
 	}
 	t.Attachments = as
 	t.Node = n.ID
+	s.claimVolumes(t)
 	return nil
 }
 
@@ -281,6 +282,9 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	if len(st.Message) > maxMessage {
 		st.Message = strings.ToValidUTF8(st.Message[:maxMessage], "") + "…"
 	}
+	if hasRun(st) {
+		s.openVolumes(t)
+	}
 	switch {
 	case cur.State == spec.TaskLost && st.State.Ended():
 	case cur.State == spec.TaskLost:
@@ -350,6 +354,7 @@ func (s *State) free(t *task) {
 	}
 	t.Status.Released, t.Status.PID = true, 0
 	s.touchTask(t)
+	s.releaseVolumes(t)
 	v := s.services[t.Service]
 	// One that failed before it was known to run is left for who made it to see
 	// why, and to remove.

@@ -118,7 +118,7 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 				return t, false
 			}
 		case spec.TaskPending:
-			if t != sp.best || sp.ending || t.Status.Message == afterOld || p.waits(sv.v, t) {
+			if t != sp.best || sp.ending || t.Status.Message == afterOld || awaitsMove(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
 			until, past := p.past(max(t.Created, t.NotBefore), monitor)
@@ -287,7 +287,7 @@ func (p *planner) slot(sv *servicePlan, sp *slotPlan) {
 // replace begins, or goes on, to replace the task of a slot that has no other.
 func (p *planner) replace(sv *servicePlan, sp *slotPlan) {
 	attempt, at, ok := 0, int64(0), true
-	leave := !p.leaves(sp.stale) // it may run on where it is until it has a successor
+	leave := !p.s.leaves(sp.stale) // it may run on where it is until it has a successor
 	if sp.last != nil && sp.last.rev == sv.v.rev {
 		if leave && running(sp.stale) && sv.up.st.Paused() {
 			// Nobody wants what failed to run before somebody changes the service again.
@@ -322,15 +322,6 @@ func (p *planner) createIn(sv *servicePlan, sp *slotPlan, attempt int, at int64)
 	}
 }
 
-// leaves tells whether a task has to leave its node whatever becomes of its service.
-func (p *planner) leaves(t *task) bool {
-	if t.Node == "" {
-		return false
-	}
-	i, ok := p.idx[t.Node]
-	return !ok || !keeps(p.nodes[i])
-}
-
 // afterOld is why a task waits whose slot stops first.
 const afterOld = "waits for the end of the replica that it replaces"
 
@@ -341,7 +332,7 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 	if at > p.now {
 		o.NotBefore = at
 		p.again(at)
-	} else if why := p.nowhereBut(sv, sp); why != "" && !p.leaves(sp.stale) {
+	} else if why := p.nowhereBut(sv, sp); why != "" && !p.s.leaves(sp.stale) {
 		o.Message = why
 	} else {
 		defer p.stop(sp.stale, "")
@@ -352,9 +343,9 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 // nowhereBut tells why no node has room for the successor of a slot's old task, were
 // that gone; empty: one has.
 func (p *planner) nowhereBut(sv *servicePlan, sp *slotPlan) string {
-	sv.without, sv.home = sp.stale, sv.mode.home(p, sp.slot)
+	sv.without = sp.stale
 	defer func() { sv.without = nil }()
-	i, why := p.pick(sv)
+	i, why := p.pickFor(sv, sp.slot)
 	if i >= 0 {
 		return ""
 	}
@@ -365,7 +356,7 @@ func (p *planner) nowhereBut(sv *servicePlan, sp *slotPlan) string {
 // that must go still runs, that one is stopped first.
 func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 	t := sp.best
-	if running(sp.stale) && !p.leaves(sp.stale) && sv.up.st.Paused() {
+	if running(sp.stale) && !p.s.leaves(sp.stale) && sv.up.st.Paused() {
 		p.stop(t, "") // the old one has the slot until somebody changes the service again
 		return
 	}
@@ -382,7 +373,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 		switch {
 		case sp.stale != nil && sp.stale.Node != "":
 			why := p.nowhereBut(sv, sp)
-			if why != "" && !p.leaves(sp.stale) {
+			if why != "" && !p.s.leaves(sp.stale) {
 				wait(why)
 				return
 			}
@@ -413,7 +404,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 	// The new one may need what the old one has: a port of the node, an address, room.
 	// Who changed nodes' labels wants the tasks away; who changed the service has perhaps
 	// mistyped, and keeps what runs.
-	if p.leaves(sp.stale) || (!sv.up.st.Active() && !p.stays(sv, sp.stale)) || p.nowhereBut(sv, sp) == "" {
+	if p.s.leaves(sp.stale) || (!sv.up.st.Active() && !p.stays(sv, sp.stale)) || p.nowhereBut(sv, sp) == "" {
 		p.stop(sp.stale, "")
 	}
 }

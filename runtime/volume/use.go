@@ -89,7 +89,7 @@ func (s *Store) unused(ctx context.Context, name string, l *lock, users func(con
 // nothing. It returns when the volume is complete, whoever fills it. The volume can't be
 // removed until release is called.
 func (s *Store) Use(ctx context.Context, want Volume, fill Filler) (v Volume, release func(), err error) {
-	l, err := s.lock(ctx, want.Name)
+	l, err := s.lockUnfenced(ctx, want.Name)
 	if err != nil {
 		return Volume{}, nil, err
 	}

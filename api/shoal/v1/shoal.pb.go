@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158, 0}
 }
 
 type Network struct {
@@ -1782,6 +1782,7 @@ type ServiceSpec struct {
 	AllowTo          []string               `protobuf:"bytes,24,rep,name=allow_to,json=allowTo,proto3" json:"allow_to,omitempty"`                            // where its tasks may connect to
 	Balance          *Balance               `protobuf:"bytes,30,opt,name=balance,proto3" json:"balance,omitempty"`                                           // of connections to the virtual IP; absent: the defaults
 	Attach           []string               `protobuf:"bytes,31,rep,name=attach,proto3" json:"attach,omitempty"`                                             // label=KEY[=VALUE]: it runs nothing, and attached containers that match all are its backends
+	OnMissingVolume  string                 `protobuf:"bytes,32,opt,name=on_missing_volume,json=onMissingVolume,proto3" json:"on_missing_volume,omitempty"`  // wait or empty: what a replica does if the node with its volume can't take it
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1996,6 +1997,13 @@ func (x *ServiceSpec) GetAttach() []string {
 		return x.Attach
 	}
 	return nil
+}
+
+func (x *ServiceSpec) GetOnMissingVolume() string {
+	if x != nil {
+		return x.OnMissingVolume
+	}
+	return ""
 }
 
 // Balance tells how connections are balanced over a service's replicas (spec.Balance).
@@ -2821,6 +2829,7 @@ type Task struct {
 	Stopping       *Stopping              `protobuf:"bytes,18,opt,name=stopping,proto3" json:"stopping,omitempty"`                                      // of the stop that is asked for; absent: as the spec has it
 	Revision       uint64                 `protobuf:"varint,19,opt,name=revision,proto3" json:"revision,omitempty"`                                     // its service's when it was made, told by the leader; 0: of no service
 	Unready        string                 `protobuf:"bytes,20,opt,name=unready,proto3" json:"unready,omitempty"`                                        // see Attached
+	VolumeNote     string                 `protobuf:"bytes,21,opt,name=volume_note,json=volumeNote,proto3" json:"volume_note,omitempty"`                // told by the leader: it runs without earlier data, or its volume moves or can't move
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2991,6 +3000,13 @@ func (x *Task) GetRevision() uint64 {
 func (x *Task) GetUnready() string {
 	if x != nil {
 		return x.Unready
+	}
+	return ""
+}
+
+func (x *Task) GetVolumeNote() string {
+	if x != nil {
+		return x.VolumeNote
 	}
 	return ""
 }
@@ -8390,7 +8406,8 @@ func (x *HeldImage) GetSinceMs() int64 {
 
 type ReportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	WantImages    bool                   `protobuf:"varint,1,opt,name=want_images,json=wantImages,proto3" json:"want_images,omitempty"` // the next report is to have the list of images
+	WantImages    bool                   `protobuf:"varint,1,opt,name=want_images,json=wantImages,proto3" json:"want_images,omitempty"`       // the next report is to have the list of images
+	VolumesIndex  uint64                 `protobuf:"varint,2,opt,name=volumes_index,json=volumesIndex,proto3" json:"volumes_index,omitempty"` // see SyncVolumesResponse.changed; 0: the managers don't keep track of volumes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8430,6 +8447,13 @@ func (x *ReportResponse) GetWantImages() bool {
 		return x.WantImages
 	}
 	return false
+}
+
+func (x *ReportResponse) GetVolumesIndex() uint64 {
+	if x != nil {
+		return x.VolumesIndex
+	}
+	return 0
 }
 
 type CheckEndpointsRequest struct {
@@ -8666,6 +8690,712 @@ func (x *FindImageResponse) GetWorkerDigest() string {
 	return ""
 }
 
+// VolumeCopy is a named volume on one node.
+type VolumeCopy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // ID
+	NodeName      string                 `protobuf:"bytes,3,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
+	Empty         bool                   `protobuf:"varint,4,opt,name=empty,proto3" json:"empty,omitempty"`
+	Mounted       bool                   `protobuf:"varint,5,opt,name=mounted,proto3" json:"mounted,omitempty"` // it has options, so its files are on another file system
+	Writers       []string               `protobuf:"bytes,6,rep,name=writers,proto3" json:"writers,omitempty"`  // names of the services whose replicas return to it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeCopy) Reset() {
+	*x = VolumeCopy{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeCopy) ProtoMessage() {}
+
+func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
+func (*VolumeCopy) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *VolumeCopy) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeCopy) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *VolumeCopy) GetNodeName() string {
+	if x != nil {
+		return x.NodeName
+	}
+	return ""
+}
+
+func (x *VolumeCopy) GetEmpty() bool {
+	if x != nil {
+		return x.Empty
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetMounted() bool {
+	if x != nil {
+		return x.Mounted
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetWriters() []string {
+	if x != nil {
+		return x.Writers
+	}
+	return nil
+}
+
+// VolumeMove takes volumes, and the replicas that write to them, to another node (spec.VolumeMove).
+type VolumeMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Volumes       []string               `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"` // node ID
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`     // node ID
+	FromName      string                 `protobuf:"bytes,5,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
+	ToName        string                 `protobuf:"bytes,6,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
+	Phase         string                 `protobuf:"bytes,7,opt,name=phase,proto3" json:"phase,omitempty"`       // copying, stopping, finishing, starting, removing, done, failed
+	Drain         bool                   `protobuf:"varint,8,opt,name=drain,proto3" json:"drain,omitempty"`      // the managers began it because its source is drained
+	Leftover      string                 `protobuf:"bytes,9,opt,name=leftover,proto3" json:"leftover,omitempty"` // ID of the node that still has to remove the copy that isn't valid
+	Message       string                 `protobuf:"bytes,10,opt,name=message,proto3" json:"message,omitempty"`
+	ChangedMs     int64                  `protobuf:"varint,11,opt,name=changed_ms,json=changedMs,proto3" json:"changed_ms,omitempty"` // when the phase began
+	CopiedBytes   int64                  `protobuf:"varint,12,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	TotalBytes    int64                  `protobuf:"varint,13,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"` // 0: not known yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeMove) Reset() {
+	*x = VolumeMove{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeMove) ProtoMessage() {}
+
+func (x *VolumeMove) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
+func (*VolumeMove) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *VolumeMove) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *VolumeMove) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetFromName() string {
+	if x != nil {
+		return x.FromName
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetToName() string {
+	if x != nil {
+		return x.ToName
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetDrain() bool {
+	if x != nil {
+		return x.Drain
+	}
+	return false
+}
+
+func (x *VolumeMove) GetLeftover() string {
+	if x != nil {
+		return x.Leftover
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetChangedMs() int64 {
+	if x != nil {
+		return x.ChangedMs
+	}
+	return 0
+}
+
+func (x *VolumeMove) GetCopiedBytes() int64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *VolumeMove) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+// VolumeWarning is something about a volume that needs attention.
+type VolumeWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// waits: a replica waits for its data. diverged: a replica runs without data that it wrote earlier.
+	// unused: there is a second copy. fails-over: the service would start without its data.
+	// stays: a replica can't leave its node. move: a move is held up.
+	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Volume        string `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	Service       string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // name
+	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`       // ID of the node that has the data
+	Message       string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	Hint          string `protobuf:"bytes,6,opt,name=hint,proto3" json:"hint,omitempty"` // what to do
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeWarning) Reset() {
+	*x = VolumeWarning{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeWarning) ProtoMessage() {}
+
+func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
+func (*VolumeWarning) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+}
+
+func (x *VolumeWarning) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *VolumeWarning) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *VolumeWarning) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *VolumeWarning) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *VolumeWarning) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *VolumeWarning) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+type ListVolumesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Copies        bool                   `protobuf:"varint,1,opt,name=copies,proto3" json:"copies,omitempty"` // also list the copies
+	Drain         string                 `protobuf:"bytes,2,opt,name=drain,proto3" json:"drain,omitempty"`    // ID or name of a node: also tell what its drain would do
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVolumesRequest) Reset() {
+	*x = ListVolumesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVolumesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVolumesRequest) ProtoMessage() {}
+
+func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
+func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+}
+
+func (x *ListVolumesRequest) GetCopies() bool {
+	if x != nil {
+		return x.Copies
+	}
+	return false
+}
+
+func (x *ListVolumesRequest) GetDrain() string {
+	if x != nil {
+		return x.Drain
+	}
+	return ""
+}
+
+type ListVolumesResponse struct {
+	state         protoimpl.MessageState         `protogen:"open.v1"`
+	Copies        []*VolumeCopy                  `protobuf:"bytes,1,rep,name=copies,proto3" json:"copies,omitempty"` // by name, then node
+	Moves         []*VolumeMove                  `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`   // oldest first, with the last ones that have ended
+	Warnings      []*VolumeWarning               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Drained       []*ListVolumesResponse_Drained `protobuf:"bytes,4,rep,name=drained,proto3" json:"drained,omitempty"`
+	Tracked       bool                           `protobuf:"varint,5,opt,name=tracked,proto3" json:"tracked,omitempty"` // the cluster's feature level lets the managers keep track of volumes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVolumesResponse) Reset() {
+	*x = ListVolumesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVolumesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVolumesResponse) ProtoMessage() {}
+
+func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
+func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+}
+
+func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
+func (x *ListVolumesResponse) GetMoves() []*VolumeMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+func (x *ListVolumesResponse) GetWarnings() []*VolumeWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ListVolumesResponse) GetDrained() []*ListVolumesResponse_Drained {
+	if x != nil {
+		return x.Drained
+	}
+	return nil
+}
+
+func (x *ListVolumesResponse) GetTracked() bool {
+	if x != nil {
+		return x.Tracked
+	}
+	return false
+}
+
+type MoveVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // as of CreateServiceRequest
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`          // ID or name
+	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`      // ID or name; empty: the node whose copy is in use
+	Cancel        bool                   `protobuf:"varint,5,opt,name=cancel,proto3" json:"cancel,omitempty"` // end the volume's move instead
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveVolumeRequest) Reset() {
+	*x = MoveVolumeRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveVolumeRequest) ProtoMessage() {}
+
+func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
+func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+}
+
+func (x *MoveVolumeRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+type MoveVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Move          *VolumeMove            `protobuf:"bytes,1,opt,name=move,proto3" json:"move,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveVolumeResponse) Reset() {
+	*x = MoveVolumeResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveVolumeResponse) ProtoMessage() {}
+
+func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
+func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+}
+
+func (x *MoveVolumeResponse) GetMove() *VolumeMove {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
+type SyncVolumesRequest struct {
+	state         protoimpl.MessageState     `protogen:"open.v1"`
+	Node          string                     `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`       // ID, the caller's own
+	Index         uint64                     `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // of an earlier answer, which came before the node listed its volumes; 0: none
+	Listed        bool                       `protobuf:"varint,3,opt,name=listed,proto3" json:"listed,omitempty"`  // volumes has all named volumes of the node
+	Volumes       []*VolumeCopy              `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // name, empty and mounted
+	Steps         []*SyncVolumesRequest_Step `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
+	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"` // answer when something has changed after index, or after half a second
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncVolumesRequest) Reset() {
+	*x = SyncVolumesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncVolumesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncVolumesRequest) ProtoMessage() {}
+
+func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
+func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+}
+
+func (x *SyncVolumesRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SyncVolumesRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SyncVolumesRequest) GetListed() bool {
+	if x != nil {
+		return x.Listed
+	}
+	return false
+}
+
+func (x *SyncVolumesRequest) GetVolumes() []*VolumeCopy {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *SyncVolumesRequest) GetSteps() []*SyncVolumesRequest_Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *SyncVolumesRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
+type SyncVolumesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`     // Raft index of this answer
+	Changed       uint64                 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"` // Raft index of the last change to the node's volumes or moves
+	Moves         []*VolumeMove          `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`      // that the node has a part in
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncVolumesResponse) Reset() {
+	*x = SyncVolumesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncVolumesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncVolumesResponse) ProtoMessage() {}
+
+func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
+func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+}
+
+func (x *SyncVolumesResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SyncVolumesResponse) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *SyncVolumesResponse) GetMoves() []*VolumeMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
 type RequestsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -8675,7 +9405,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8687,7 +9417,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8700,7 +9430,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -8719,7 +9449,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8731,7 +9461,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8744,7 +9474,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -8762,7 +9492,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8774,7 +9504,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8787,7 +9517,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 type FlowsResponse struct {
@@ -8800,7 +9530,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8812,7 +9542,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8825,7 +9555,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -8858,7 +9588,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8870,7 +9600,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8883,7 +9613,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -8953,7 +9683,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8965,7 +9695,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8978,7 +9708,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -9058,7 +9788,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9070,7 +9800,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9083,7 +9813,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -9142,7 +9872,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9154,7 +9884,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9167,7 +9897,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -9269,7 +9999,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9281,7 +10011,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9294,7 +10024,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 type TasksResponse struct {
@@ -9306,7 +10036,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9318,7 +10048,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9331,7 +10061,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -9351,7 +10081,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +10093,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +10106,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -9404,7 +10134,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9416,7 +10146,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9429,7 +10159,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -9462,7 +10192,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9474,7 +10204,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9487,7 +10217,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -9508,7 +10238,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9520,7 +10250,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9533,7 +10263,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -9573,7 +10303,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9585,7 +10315,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9598,7 +10328,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -9697,7 +10427,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9709,7 +10439,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9722,7 +10452,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -9747,7 +10477,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9759,7 +10489,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9772,7 +10502,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 type ExecResponse struct {
@@ -9789,7 +10519,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9801,7 +10531,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9814,7 +10544,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -9886,7 +10616,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9898,7 +10628,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9911,7 +10641,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -9964,7 +10694,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9976,7 +10706,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9989,7 +10719,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -10053,7 +10783,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10065,7 +10795,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10078,7 +10808,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CopySource) GetPath() string {
@@ -10116,7 +10846,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10128,7 +10858,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10141,7 +10871,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -10215,7 +10945,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10227,7 +10957,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10240,7 +10970,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -10324,7 +11054,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10336,7 +11066,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10349,7 +11079,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -10374,7 +11104,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10386,7 +11116,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10399,7 +11129,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 type PauseRequest struct {
@@ -10412,7 +11142,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10424,7 +11154,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10437,7 +11167,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -10462,7 +11192,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10474,7 +11204,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10487,7 +11217,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 type LimitRequest struct {
@@ -10500,7 +11230,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10512,7 +11242,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10525,7 +11255,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -10550,7 +11280,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10562,7 +11292,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10575,7 +11305,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 type ChangesRequest struct {
@@ -10587,7 +11317,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10599,7 +11329,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10612,7 +11342,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -10631,7 +11361,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10643,7 +11373,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10656,7 +11386,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -10675,7 +11405,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10687,7 +11417,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10700,7 +11430,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -10719,7 +11449,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10731,7 +11461,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10744,7 +11474,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -10768,7 +11498,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10780,7 +11510,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10793,7 +11523,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -10847,7 +11577,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10859,7 +11589,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10872,7 +11602,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -10892,7 +11622,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10904,7 +11634,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10917,7 +11647,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -10943,7 +11673,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10955,7 +11685,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10968,7 +11698,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -10987,7 +11717,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10999,7 +11729,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11012,7 +11742,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -11031,7 +11761,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11043,7 +11773,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11056,7 +11786,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -11074,7 +11804,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11086,7 +11816,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11099,7 +11829,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 type SaveSnapshotResponse struct {
@@ -11111,7 +11841,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11123,7 +11853,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11136,7 +11866,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -11161,7 +11891,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11173,7 +11903,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11186,7 +11916,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Image) GetName() string {
@@ -11246,7 +11976,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11258,7 +11988,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11271,7 +12001,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 type ImageListResponse struct {
@@ -11284,7 +12014,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11296,7 +12026,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11309,7 +12039,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -11337,7 +12067,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11349,7 +12079,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11362,7 +12092,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -11398,7 +12128,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11410,7 +12140,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11423,7 +12153,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -11467,7 +12197,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11479,7 +12209,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11492,7 +12222,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -11533,7 +12263,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11545,7 +12275,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11558,7 +12288,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -11586,7 +12316,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11598,7 +12328,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11611,7 +12341,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -11645,7 +12375,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11657,7 +12387,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11670,7 +12400,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -11696,7 +12426,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11708,7 +12438,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11721,7 +12451,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -11741,7 +12471,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11753,7 +12483,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11766,7 +12496,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -11793,7 +12523,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11805,7 +12535,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11818,7 +12548,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -11845,7 +12575,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11857,7 +12587,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11870,7 +12600,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -11896,7 +12626,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11908,7 +12638,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11921,7 +12651,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -11941,7 +12671,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11953,7 +12683,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11966,7 +12696,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -11993,7 +12723,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12005,7 +12735,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12018,7 +12748,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -12044,7 +12774,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12056,7 +12786,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12069,7 +12799,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -12090,7 +12820,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12102,7 +12832,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12115,7 +12845,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -12140,7 +12870,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12152,7 +12882,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12165,7 +12895,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 type ImageSaveRequest struct {
@@ -12177,7 +12907,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12189,7 +12919,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12202,7 +12932,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -12221,7 +12951,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12233,7 +12963,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12246,7 +12976,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -12268,7 +12998,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12280,7 +13010,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12293,7 +13023,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -12337,7 +13067,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12349,7 +13079,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12362,7 +13092,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -12411,7 +13141,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12423,7 +13153,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12436,7 +13166,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -12475,7 +13205,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12487,7 +13217,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12500,7 +13230,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Volume) GetName() string {
@@ -12560,7 +13290,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12572,7 +13302,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12585,7 +13315,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 type VolumeListResponse struct {
@@ -12598,7 +13328,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12610,7 +13340,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12623,7 +13353,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -12651,7 +13381,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12663,7 +13393,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12676,7 +13406,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -12709,7 +13439,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12721,7 +13451,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12734,7 +13464,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -12754,7 +13484,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12766,7 +13496,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12779,7 +13509,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -12804,7 +13534,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12816,7 +13546,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12829,7 +13559,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 type VolumeExportRequest struct {
@@ -12841,7 +13571,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12853,7 +13583,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12866,7 +13596,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -12885,7 +13615,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12897,7 +13627,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12910,7 +13640,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -12930,7 +13660,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12942,7 +13672,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12955,7 +13685,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -12980,7 +13710,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12992,7 +13722,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13005,7 +13735,135 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+}
+
+type VolumeReadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
+	Move          string                 `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"` // ID; in the first message, like name and final
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Final         bool                   `protobuf:"varint,4,opt,name=final,proto3" json:"final,omitempty"` // the replicas have stopped, and nothing may change the volume any more
+	Data          []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`    // of the list of files that the caller has
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeReadRequest) Reset() {
+	*x = VolumeReadRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeReadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeReadRequest) ProtoMessage() {}
+
+func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
+func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+}
+
+func (x *VolumeReadRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *VolumeReadRequest) GetMove() string {
+	if x != nil {
+		return x.Move
+	}
+	return ""
+}
+
+func (x *VolumeReadRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeReadRequest) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *VolumeReadRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type VolumeReadResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Labels        map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the volume; in the first message
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`                                                                               // of the changes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeReadResponse) Reset() {
+	*x = VolumeReadResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeReadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeReadResponse) ProtoMessage() {}
+
+func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
+func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+}
+
+func (x *VolumeReadResponse) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *VolumeReadResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
 }
 
 // RestoreSnapshot makes the cluster of a snapshot, with this node as its manager.
@@ -13020,7 +13878,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13032,7 +13890,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13045,7 +13903,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -13079,7 +13937,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13091,7 +13949,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13104,7 +13962,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -13122,7 +13980,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13134,7 +13992,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13147,7 +14005,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 type InfoRequest struct {
@@ -13158,7 +14016,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13170,7 +14028,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13183,7 +14041,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 type InfoResponse struct {
@@ -13219,7 +14077,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13231,7 +14089,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13244,7 +14102,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -13432,7 +14290,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13444,7 +14302,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13457,7 +14315,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -13538,7 +14396,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13550,7 +14408,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13563,7 +14421,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -13629,7 +14487,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13641,7 +14499,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13654,7 +14512,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -13709,7 +14567,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13721,7 +14579,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13734,7 +14592,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -13760,7 +14618,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13772,7 +14630,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13785,7 +14643,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -13803,7 +14661,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13815,7 +14673,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13828,7 +14686,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 type DoctorRequest struct {
@@ -13839,7 +14697,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13851,7 +14709,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13864,7 +14722,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 type DoctorResponse struct {
@@ -13877,7 +14735,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13889,7 +14747,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13902,7 +14760,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -13931,7 +14789,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13943,7 +14801,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13997,7 +14855,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14009,7 +14867,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14049,7 +14907,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14061,7 +14919,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14107,7 +14965,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14119,7 +14977,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14184,6 +15042,162 @@ func (x *CheckEndpointsRequest_Claim) GetAliases() []string {
 	return nil
 }
 
+// Drained is what a drain does to a replica that writes to a volume of the node.
+type ListVolumesResponse_Drained struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Task    string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`       // ID
+	Service string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // name
+	Volume  string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	// moves: the volume moves with it. stays: it keeps running there. stops: it waits until the node is active.
+	// leaves: it starts on another node without the data.
+	Outcome       string `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Message       string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVolumesResponse_Drained) Reset() {
+	*x = ListVolumesResponse_Drained{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVolumesResponse_Drained) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVolumesResponse_Drained) ProtoMessage() {}
+
+func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
+func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123, 0}
+}
+
+func (x *ListVolumesResponse_Drained) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ListVolumesResponse_Drained) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ListVolumesResponse_Drained) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *ListVolumesResponse_Drained) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *ListVolumesResponse_Drained) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+// Step is how far the node has come with a move.
+type SyncVolumesRequest_Step struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Move          string                 `protobuf:"bytes,1,opt,name=move,proto3" json:"move,omitempty"`     // ID
+	Result        string                 `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"` // precopied, copied, removed, kept, failed; empty: it goes on
+	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	CopiedBytes   int64                  `protobuf:"varint,4,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	TotalBytes    int64                  `protobuf:"varint,5,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncVolumesRequest_Step) Reset() {
+	*x = SyncVolumesRequest_Step{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncVolumesRequest_Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncVolumesRequest_Step) ProtoMessage() {}
+
+func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
+func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126, 0}
+}
+
+func (x *SyncVolumesRequest_Step) GetMove() string {
+	if x != nil {
+		return x.Move
+	}
+	return ""
+}
+
+func (x *SyncVolumesRequest_Step) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
+func (x *SyncVolumesRequest_Step) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *SyncVolumesRequest_Step) GetCopiedBytes() int64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *SyncVolumesRequest_Step) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
 type RequestsResponse_Minute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Age           uint32                 `protobuf:"varint,1,opt,name=age,proto3" json:"age,omitempty"`           // 0 (the current minute) to 59
@@ -14199,7 +15213,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14211,7 +15225,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14224,7 +15238,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -14288,7 +15302,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14300,7 +15314,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14313,7 +15327,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -14370,7 +15384,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14382,7 +15396,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14395,7 +15409,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -14531,7 +15545,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14543,7 +15557,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14556,7 +15570,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -14598,7 +15612,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14610,7 +15624,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14623,7 +15637,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -14660,7 +15674,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14672,7 +15686,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14685,7 +15699,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -14745,7 +15759,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14757,7 +15771,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14770,7 +15784,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -14881,7 +15895,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14893,7 +15907,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14906,7 +15920,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -14937,7 +15951,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14949,7 +15963,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14962,7 +15976,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -15017,7 +16031,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15029,7 +16043,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15042,7 +16056,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -15071,7 +16085,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15083,7 +16097,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15096,7 +16110,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -15142,7 +16156,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15154,7 +16168,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15167,7 +16181,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -15428,7 +16442,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x10\n" +
-	"\x03nat\x18\x06 \x01(\bR\x03nat\"\x82\b\n" +
+	"\x03nat\x18\x06 \x01(\bR\x03nat\"\xae\b\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -15459,7 +16473,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"allow_from\x18\x17 \x03(\tR\tallowFrom\x12\x19\n" +
 	"\ballow_to\x18\x18 \x03(\tR\aallowTo\x12+\n" +
 	"\abalance\x18\x1e \x01(\v2\x11.shoal.v1.BalanceR\abalance\x12\x16\n" +
-	"\x06attach\x18\x1f \x03(\tR\x06attach\x1a9\n" +
+	"\x06attach\x18\x1f \x03(\tR\x06attach\x12*\n" +
+	"\x11on_missing_volume\x18  \x01(\tR\x0fonMissingVolume\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"n\n" +
@@ -15539,7 +16554,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\x80\x05\n" +
+	"\t_grace_ns\"\xa1\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -15562,7 +16577,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03run\x18\x11 \x01(\x05R\x03run\x12.\n" +
 	"\bstopping\x18\x12 \x01(\v2\x12.shoal.v1.StoppingR\bstopping\x12\x1a\n" +
 	"\brevision\x18\x13 \x01(\x04R\brevision\x12\x18\n" +
-	"\aunready\x18\x14 \x01(\tR\aunready\"\xad\t\n" +
+	"\aunready\x18\x14 \x01(\tR\aunready\x12\x1f\n" +
+	"\vvolume_note\x18\x15 \x01(\tR\n" +
+	"volumeNote\"\xad\t\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -16005,10 +17022,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tHeldImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x19\n" +
-	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"1\n" +
+	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"V\n" +
 	"\x0eReportResponse\x12\x1f\n" +
 	"\vwant_images\x18\x01 \x01(\bR\n" +
-	"wantImages\"\x9d\x02\n" +
+	"wantImages\x12#\n" +
+	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\"\x9d\x02\n" +
 	"\x15CheckEndpointsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12=\n" +
 	"\x06claims\x18\x02 \x03(\v2%.shoal.v1.CheckEndpointsRequest.ClaimR\x06claims\x1a\xb0\x01\n" +
@@ -16031,7 +17049,81 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x16\n" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
-	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"+\n" +
+	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"\x9b\x01\n" +
+	"\n" +
+	"VolumeCopy\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1b\n" +
+	"\tnode_name\x18\x03 \x01(\tR\bnodeName\x12\x14\n" +
+	"\x05empty\x18\x04 \x01(\bR\x05empty\x12\x18\n" +
+	"\amounted\x18\x05 \x01(\bR\amounted\x12\x18\n" +
+	"\awriters\x18\x06 \x03(\tR\awriters\"\xd5\x02\n" +
+	"\n" +
+	"VolumeMove\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\avolumes\x18\x02 \x03(\tR\avolumes\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x1b\n" +
+	"\tfrom_name\x18\x05 \x01(\tR\bfromName\x12\x17\n" +
+	"\ato_name\x18\x06 \x01(\tR\x06toName\x12\x14\n" +
+	"\x05phase\x18\a \x01(\tR\x05phase\x12\x14\n" +
+	"\x05drain\x18\b \x01(\bR\x05drain\x12\x1a\n" +
+	"\bleftover\x18\t \x01(\tR\bleftover\x12\x18\n" +
+	"\amessage\x18\n" +
+	" \x01(\tR\amessage\x12\x1d\n" +
+	"\n" +
+	"changed_ms\x18\v \x01(\x03R\tchangedMs\x12!\n" +
+	"\fcopied_bytes\x18\f \x01(\x03R\vcopiedBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\r \x01(\x03R\n" +
+	"totalBytes\"\x97\x01\n" +
+	"\rVolumeWarning\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\x12\x12\n" +
+	"\x04hint\x18\x06 \x01(\tR\x04hint\"B\n" +
+	"\x12ListVolumesRequest\x12\x16\n" +
+	"\x06copies\x18\x01 \x01(\bR\x06copies\x12\x14\n" +
+	"\x05drain\x18\x02 \x01(\tR\x05drain\"\x85\x03\n" +
+	"\x13ListVolumesResponse\x12,\n" +
+	"\x06copies\x18\x01 \x03(\v2\x14.shoal.v1.VolumeCopyR\x06copies\x12*\n" +
+	"\x05moves\x18\x02 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\x123\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x17.shoal.v1.VolumeWarningR\bwarnings\x12?\n" +
+	"\adrained\x18\x04 \x03(\v2%.shoal.v1.ListVolumesResponse.DrainedR\adrained\x12\x18\n" +
+	"\atracked\x18\x05 \x01(\bR\atracked\x1a\x83\x01\n" +
+	"\aDrained\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x18\n" +
+	"\aoutcome\x18\x04 \x01(\tR\aoutcome\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"s\n" +
+	"\x11MoveVolumeRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\tR\x02to\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
+	"\x06cancel\x18\x05 \x01(\bR\x06cancel\">\n" +
+	"\x12MoveVolumeResponse\x12(\n" +
+	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\xe6\x02\n" +
+	"\x12SyncVolumesRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06listed\x18\x03 \x01(\bR\x06listed\x12.\n" +
+	"\avolumes\x18\x04 \x03(\v2\x14.shoal.v1.VolumeCopyR\avolumes\x127\n" +
+	"\x05steps\x18\x05 \x03(\v2!.shoal.v1.SyncVolumesRequest.StepR\x05steps\x12\x12\n" +
+	"\x04wait\x18\x06 \x01(\bR\x04wait\x1a\x90\x01\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04move\x18\x01 \x01(\tR\x04move\x12\x16\n" +
+	"\x06result\x18\x02 \x01(\tR\x06result\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
+	"\fcopied_bytes\x18\x04 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
+	"totalBytes\"q\n" +
+	"\x13SyncVolumesResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\x04R\achanged\x12*\n" +
+	"\x05moves\x18\x03 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\"+\n" +
 	"\x0fRequestsRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\"\x9a\x02\n" +
 	"\x10RequestsResponse\x12;\n" +
@@ -16397,7 +17489,19 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x13VolumeImportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x16\n" +
-	"\x14VolumeImportResponse\"q\n" +
+	"\x14VolumeImportResponse\"y\n" +
+	"\x11VolumeReadRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04move\x18\x02 \x01(\tR\x04move\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
+	"\x05final\x18\x04 \x01(\bR\x05final\x12\x12\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\xa5\x01\n" +
+	"\x12VolumeReadResponse\x12@\n" +
+	"\x06labels\x18\x01 \x03(\v2(.shoal.v1.VolumeReadResponse.LabelsEntryR\x06labels\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"q\n" +
 	"\x16RestoreSnapshotRequest\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\fR\bsnapshot\x12%\n" +
 	"\x0eadvertise_addr\x18\x02 \x01(\tR\radvertiseAddr\x12\x14\n" +
@@ -16489,7 +17593,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xf2\x19\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xd3\x1b\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -16516,7 +17620,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tListBlobs\x12\x1a.shoal.v1.ListBlobsRequest\x1a\x1b.shoal.v1.ListBlobsResponse\x12G\n" +
 	"\n" +
 	"RemoveBlob\x12\x1b.shoal.v1.RemoveBlobRequest\x1a\x1c.shoal.v1.RemoveBlobResponse\x12D\n" +
-	"\tTaskBlobs\x12\x1a.shoal.v1.TaskBlobsRequest\x1a\x1b.shoal.v1.TaskBlobsResponse\x12D\n" +
+	"\tTaskBlobs\x12\x1a.shoal.v1.TaskBlobsRequest\x1a\x1b.shoal.v1.TaskBlobsResponse\x12J\n" +
+	"\vListVolumes\x12\x1c.shoal.v1.ListVolumesRequest\x1a\x1d.shoal.v1.ListVolumesResponse\x12G\n" +
+	"\n" +
+	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12D\n" +
 	"\tListNodes\x12\x1a.shoal.v1.ListNodesRequest\x1a\x1b.shoal.v1.ListNodesResponse\x12G\n" +
 	"\n" +
 	"UpdateNode\x12\x1b.shoal.v1.UpdateNodeRequest\x1a\x1c.shoal.v1.UpdateNodeResponse\x12G\n" +
@@ -16538,11 +17645,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vAssignments\x12\x1c.shoal.v1.AssignmentsRequest\x1a\x1d.shoal.v1.AssignmentsResponse0\x01\x12;\n" +
 	"\x06Report\x12\x17.shoal.v1.ReportRequest\x1a\x18.shoal.v1.ReportResponse\x12S\n" +
 	"\x0eCheckEndpoints\x12\x1f.shoal.v1.CheckEndpointsRequest\x1a .shoal.v1.CheckEndpointsResponse\x12D\n" +
-	"\tFindImage\x12\x1a.shoal.v1.FindImageRequest\x1a\x1b.shoal.v1.FindImageResponse\x12S\n" +
+	"\tFindImage\x12\x1a.shoal.v1.FindImageRequest\x1a\x1b.shoal.v1.FindImageResponse\x12J\n" +
+	"\vSyncVolumes\x12\x1c.shoal.v1.SyncVolumesRequest\x1a\x1d.shoal.v1.SyncVolumesResponse\x12S\n" +
 	"\x0eListAttachable\x12\x1f.shoal.v1.ListAttachableRequest\x1a .shoal.v1.ListAttachableResponse\x12M\n" +
 	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
 	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12M\n" +
-	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse2\xe4\x12\n" +
+	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse2\xb1\x13\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -16563,7 +17671,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\fVolumeCreate\x12\x1d.shoal.v1.VolumeCreateRequest\x1a\x1e.shoal.v1.VolumeCreateResponse\x12M\n" +
 	"\fVolumeRemove\x12\x1d.shoal.v1.VolumeRemoveRequest\x1a\x1e.shoal.v1.VolumeRemoveResponse\x12O\n" +
 	"\fVolumeExport\x12\x1d.shoal.v1.VolumeExportRequest\x1a\x1e.shoal.v1.VolumeExportResponse0\x01\x12O\n" +
-	"\fVolumeImport\x12\x1d.shoal.v1.VolumeImportRequest\x1a\x1e.shoal.v1.VolumeImportResponse(\x01\x129\n" +
+	"\fVolumeImport\x12\x1d.shoal.v1.VolumeImportRequest\x1a\x1e.shoal.v1.VolumeImportResponse(\x01\x12K\n" +
+	"\n" +
+	"VolumeRead\x12\x1b.shoal.v1.VolumeReadRequest\x1a\x1c.shoal.v1.VolumeReadResponse(\x010\x01\x129\n" +
 	"\x04Exec\x12\x15.shoal.v1.ExecRequest\x1a\x16.shoal.v1.ExecResponse(\x010\x01\x12;\n" +
 	"\x06Signal\x12\x17.shoal.v1.SignalRequest\x1a\x18.shoal.v1.SignalResponse\x129\n" +
 	"\x04Copy\x12\x15.shoal.v1.CopyRequest\x1a\x16.shoal.v1.CopyResponse(\x010\x01\x127\n" +
@@ -16605,7 +17715,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 246)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 260)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -16727,139 +17837,153 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*CheckEndpointsResponse)(nil),      // 117: shoal.v1.CheckEndpointsResponse
 	(*FindImageRequest)(nil),            // 118: shoal.v1.FindImageRequest
 	(*FindImageResponse)(nil),           // 119: shoal.v1.FindImageResponse
-	(*RequestsRequest)(nil),             // 120: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),            // 121: shoal.v1.RequestsResponse
-	(*FlowsRequest)(nil),                // 122: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 123: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 124: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 125: shoal.v1.TraceRequest
-	(*TraceTunnel)(nil),                 // 126: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 127: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 128: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 129: shoal.v1.TasksResponse
-	(*StatsRequest)(nil),                // 130: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 131: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 132: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 133: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 134: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 135: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 136: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 137: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 138: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 139: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 140: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 141: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 142: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 143: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 144: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 145: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 146: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 147: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 148: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 149: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 150: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 151: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 152: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 153: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 154: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 155: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 156: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 157: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 158: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 159: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 160: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 161: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 162: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 163: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 164: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 165: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 166: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 167: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 168: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 169: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 170: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 171: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 172: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 173: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 174: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 175: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 176: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 177: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 178: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 179: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 180: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 181: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 182: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 183: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 184: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 185: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 186: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 187: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 188: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 189: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 190: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 191: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 192: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 193: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 194: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 195: shoal.v1.VolumeImportResponse
-	(*RestoreSnapshotRequest)(nil),      // 196: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 197: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 198: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 199: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 200: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 201: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 202: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 203: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 204: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 205: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 206: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 207: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 208: shoal.v1.DoctorResponse
-	nil,                                 // 209: shoal.v1.Network.LabelsEntry
-	nil,                                 // 210: shoal.v1.Network.OptionsEntry
-	nil,                                 // 211: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 212: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 213: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 214: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 215: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 216: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 217: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 218: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 219: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 220: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 221: shoal.v1.Event.AttributesEntry
-	nil,                                 // 222: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 223: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 224: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 225: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*AssignmentsResponse_Hosts)(nil),   // 226: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 227: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 228: shoal.v1.ReportRequest.EngineLabelsEntry
-	(*ReportRequest_Fault)(nil),         // 229: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 230: shoal.v1.CheckEndpointsRequest.Claim
-	(*RequestsResponse_Minute)(nil),     // 231: shoal.v1.RequestsResponse.Minute
-	(*TraceResponse_Step)(nil),          // 232: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 233: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 234: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 235: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 236: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 237: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 238: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 239: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 240: shoal.v1.ChangesResponse.Change
-	nil,                                 // 241: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 242: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 243: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 244: shoal.v1.VolumeCreateRequest.OptionsEntry
-	(*DoctorResponse_Check)(nil),        // 245: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 246: shoal.v1.DoctorResponse.Object
+	(*VolumeCopy)(nil),                  // 120: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                  // 121: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),               // 122: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),          // 123: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),         // 124: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),           // 125: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),          // 126: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),          // 127: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),         // 128: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),             // 129: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),            // 130: shoal.v1.RequestsResponse
+	(*FlowsRequest)(nil),                // 131: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),               // 132: shoal.v1.FlowsResponse
+	(*Flow)(nil),                        // 133: shoal.v1.Flow
+	(*TraceRequest)(nil),                // 134: shoal.v1.TraceRequest
+	(*TraceTunnel)(nil),                 // 135: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),               // 136: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                // 137: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),               // 138: shoal.v1.TasksResponse
+	(*StatsRequest)(nil),                // 139: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),               // 140: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),               // 141: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),              // 142: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                 // 143: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),               // 144: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),              // 145: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                // 146: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                 // 147: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                // 148: shoal.v1.LogsResponse
+	(*CopySource)(nil),                  // 149: shoal.v1.CopySource
+	(*CopyRequest)(nil),                 // 150: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                // 151: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                 // 152: shoal.v1.KillRequest
+	(*KillResponse)(nil),                // 153: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                // 154: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),               // 155: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                // 156: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),               // 157: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),              // 158: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),             // 159: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),               // 160: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),              // 161: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),               // 162: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),              // 163: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                  // 164: shoal.v1.TopRequest
+	(*TopResponse)(nil),                 // 165: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                 // 166: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                // 167: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),         // 168: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 169: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                       // 170: shoal.v1.Image
+	(*ImageListRequest)(nil),            // 171: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),           // 172: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),            // 173: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),           // 174: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),               // 175: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),            // 176: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),           // 177: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),         // 178: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),        // 179: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),          // 180: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),           // 181: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),         // 182: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),         // 183: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),        // 184: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),            // 185: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),           // 186: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),             // 187: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),            // 188: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),            // 189: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),           // 190: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),           // 191: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),            // 192: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),           // 193: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                      // 194: shoal.v1.Volume
+	(*VolumeListRequest)(nil),           // 195: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),          // 196: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),         // 197: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),        // 198: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),         // 199: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),        // 200: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),         // 201: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),        // 202: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),         // 203: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),        // 204: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),           // 205: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),          // 206: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),      // 207: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),               // 208: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),              // 209: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                 // 210: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                // 211: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                 // 212: shoal.v1.InitRequest
+	(*InitResponse)(nil),                // 213: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                 // 214: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                // 215: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                // 216: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),               // 217: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),               // 218: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),              // 219: shoal.v1.DoctorResponse
+	nil,                                 // 220: shoal.v1.Network.LabelsEntry
+	nil,                                 // 221: shoal.v1.Network.OptionsEntry
+	nil,                                 // 222: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                 // 223: shoal.v1.Blob.LabelsEntry
+	nil,                                 // 224: shoal.v1.Container.SysctlsEntry
+	nil,                                 // 225: shoal.v1.Mount.LabelsEntry
+	nil,                                 // 226: shoal.v1.Mount.DriverOptsEntry
+	nil,                                 // 227: shoal.v1.ServiceSpec.LabelsEntry
+	nil,                                 // 228: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 229: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 230: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 231: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 232: shoal.v1.Event.AttributesEntry
+	nil,                                 // 233: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 234: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 235: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 236: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*AssignmentsResponse_Hosts)(nil),   // 237: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 238: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 239: shoal.v1.ReportRequest.EngineLabelsEntry
+	(*ReportRequest_Fault)(nil),         // 240: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 241: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 242: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 243: shoal.v1.SyncVolumesRequest.Step
+	(*RequestsResponse_Minute)(nil),     // 244: shoal.v1.RequestsResponse.Minute
+	(*TraceResponse_Step)(nil),          // 245: shoal.v1.TraceResponse.Step
+	(*StatsResponse_Task)(nil),          // 246: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 247: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 248: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 249: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 250: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 251: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 252: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 253: shoal.v1.ChangesResponse.Change
+	nil,                                 // 254: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 255: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 256: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 257: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 258: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 259: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 260: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	209, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	210, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	220, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	221, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
 	5,   // 2: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	211, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	222, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 4: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 5: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 6: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -16867,12 +17991,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 8: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 9: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 10: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	212, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	223, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 12: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	213, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	214, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	215, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	216, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	224, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	225, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	226, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	227, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 17: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 18: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 19: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -16891,11 +18015,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	16,  // 32: shoal.v1.Task.ports:type_name -> shoal.v1.Port
 	23,  // 33: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	26,  // 34: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	217, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	218, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	228, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	229, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 37: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	219, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	220, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	230, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	231, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
 	1,   // 40: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 41: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	27,  // 42: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
@@ -16904,7 +18028,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	22,  // 45: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
 	22,  // 46: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	27,  // 47: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	221, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	232, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	17,  // 49: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	22,  // 50: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
 	17,  // 51: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
@@ -16930,11 +18054,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	60,  // 71: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	62,  // 72: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	27,  // 73: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	222, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	233, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 75: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	27,  // 76: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	28,  // 77: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	223, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	234, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	28,  // 79: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	28,  // 80: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	29,  // 81: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -16946,11 +18070,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	81,  // 87: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	84,  // 88: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	28,  // 89: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	224, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	224, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	235, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	235, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 92: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 93: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	225, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	236, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 95: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	11,  // 96: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
 	11,  // 97: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
@@ -16960,230 +18084,247 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	28,  // 101: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
 	29,  // 102: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	111, // 103: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	226, // 104: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	237, // 104: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	112, // 105: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	5,   // 106: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	227, // 107: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	229, // 108: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	228, // 109: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	238, // 107: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	240, // 108: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	239, // 109: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	2,   // 110: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	114, // 111: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	230, // 112: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	231, // 113: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	124, // 114: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	126, // 115: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	232, // 116: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	126, // 117: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	27,  // 118: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	233, // 119: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	234, // 120: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	236, // 121: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	237, // 122: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	238, // 123: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	239, // 124: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	140, // 125: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 126: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	240, // 127: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	25,  // 128: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	161, // 129: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	166, // 130: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	166, // 131: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	161, // 132: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	241, // 133: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	242, // 134: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	185, // 135: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	243, // 136: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	244, // 137: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	185, // 138: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	28,  // 139: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 140: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 141: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	28,  // 142: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	245, // 143: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	246, // 144: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	25,  // 145: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	235, // 146: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	140, // 147: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 148: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	30,  // 149: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	32,  // 150: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	34,  // 151: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	36,  // 152: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	38,  // 153: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	44,  // 154: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	46,  // 155: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	48,  // 156: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	50,  // 157: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	52,  // 158: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	54,  // 159: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	56,  // 160: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	58,  // 161: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	60,  // 162: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	62,  // 163: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	99,  // 164: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	101, // 165: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	103, // 166: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	105, // 167: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	107, // 168: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	73,  // 169: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	75,  // 170: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	77,  // 171: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	42,  // 172: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	40,  // 173: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	87,  // 174: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	89,  // 175: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	91,  // 176: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	95,  // 177: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 178: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	93,  // 179: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	159, // 180: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	82,  // 181: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	85,  // 182: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	79,  // 183: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	97,  // 184: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	109, // 185: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	113, // 186: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	116, // 187: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	118, // 188: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	63,  // 189: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	65,  // 190: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	67,  // 191: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	69,  // 192: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	162, // 193: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	164, // 194: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	167, // 195: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	169, // 196: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	171, // 197: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	172, // 198: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	174, // 199: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	176, // 200: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	178, // 201: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	180, // 202: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	182, // 203: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	183, // 204: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	186, // 205: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	188, // 206: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	190, // 207: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	192, // 208: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	194, // 209: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	134, // 210: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	135, // 211: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	141, // 212: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	138, // 213: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	157, // 214: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	143, // 215: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	145, // 216: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	147, // 217: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	149, // 218: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	151, // 219: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	153, // 220: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	155, // 221: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	128, // 222: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	130, // 223: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	132, // 224: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	125, // 225: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	122, // 226: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	120, // 227: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	207, // 228: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	199, // 229: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	201, // 230: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	203, // 231: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	205, // 232: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	207, // 233: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	197, // 234: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	196, // 235: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	31,  // 236: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	33,  // 237: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	35,  // 238: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	37,  // 239: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	39,  // 240: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	45,  // 241: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	47,  // 242: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	49,  // 243: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	51,  // 244: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	53,  // 245: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	55,  // 246: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	57,  // 247: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	59,  // 248: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	61,  // 249: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	72,  // 250: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	100, // 251: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	102, // 252: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	104, // 253: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	106, // 254: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	108, // 255: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	74,  // 256: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	76,  // 257: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	78,  // 258: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	43,  // 259: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	41,  // 260: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	88,  // 261: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	90,  // 262: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	92,  // 263: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	96,  // 264: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 265: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	94,  // 266: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	160, // 267: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	83,  // 268: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	86,  // 269: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	80,  // 270: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	98,  // 271: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	110, // 272: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	115, // 273: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	117, // 274: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	119, // 275: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	64,  // 276: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	66,  // 277: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	68,  // 278: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	70,  // 279: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	163, // 280: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	165, // 281: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	168, // 282: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	170, // 283: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	173, // 284: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	173, // 285: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	175, // 286: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	177, // 287: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	179, // 288: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	181, // 289: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	165, // 290: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	184, // 291: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	187, // 292: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	189, // 293: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	191, // 294: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	193, // 295: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	195, // 296: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	137, // 297: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	136, // 298: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	142, // 299: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	139, // 300: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	158, // 301: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	144, // 302: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	146, // 303: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	148, // 304: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	150, // 305: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	152, // 306: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	154, // 307: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	156, // 308: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	129, // 309: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	131, // 310: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	133, // 311: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	127, // 312: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	123, // 313: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	121, // 314: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	208, // 315: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	200, // 316: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	202, // 317: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	204, // 318: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	206, // 319: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	208, // 320: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	198, // 321: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	202, // 322: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	236, // [236:323] is the sub-list for method output_type
-	149, // [149:236] is the sub-list for method input_type
-	149, // [149:149] is the sub-list for extension type_name
-	149, // [149:149] is the sub-list for extension extendee
-	0,   // [0:149] is the sub-list for field type_name
+	241, // 112: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	120, // 113: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	121, // 114: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	122, // 115: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	242, // 116: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	121, // 117: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	120, // 118: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	243, // 119: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	121, // 120: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	244, // 121: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	133, // 122: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	135, // 123: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	245, // 124: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	135, // 125: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	27,  // 126: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	246, // 127: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	247, // 128: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	249, // 129: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	250, // 130: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	251, // 131: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	252, // 132: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	149, // 133: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 134: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	253, // 135: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	25,  // 136: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	170, // 137: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	175, // 138: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	175, // 139: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	170, // 140: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	254, // 141: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	255, // 142: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	194, // 143: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	256, // 144: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	257, // 145: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	194, // 146: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	258, // 147: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	28,  // 148: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 149: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 150: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	28,  // 151: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	259, // 152: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	260, // 153: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	25,  // 154: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	248, // 155: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	149, // 156: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 157: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	30,  // 158: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	32,  // 159: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	34,  // 160: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	36,  // 161: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	38,  // 162: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	44,  // 163: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	46,  // 164: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	48,  // 165: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	50,  // 166: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	52,  // 167: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	54,  // 168: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	56,  // 169: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	58,  // 170: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	60,  // 171: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	62,  // 172: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	99,  // 173: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	101, // 174: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	103, // 175: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	105, // 176: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	107, // 177: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	123, // 178: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	125, // 179: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	73,  // 180: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	75,  // 181: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	77,  // 182: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	42,  // 183: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	40,  // 184: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	87,  // 185: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	89,  // 186: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	91,  // 187: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	95,  // 188: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 189: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	93,  // 190: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	168, // 191: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 192: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	85,  // 193: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	79,  // 194: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	97,  // 195: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	109, // 196: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	113, // 197: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	116, // 198: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	118, // 199: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	127, // 200: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	63,  // 201: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	65,  // 202: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	67,  // 203: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	69,  // 204: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	171, // 205: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	173, // 206: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	176, // 207: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	178, // 208: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	180, // 209: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	181, // 210: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	183, // 211: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	185, // 212: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	187, // 213: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	189, // 214: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	191, // 215: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	192, // 216: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	195, // 217: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	197, // 218: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	199, // 219: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	201, // 220: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	203, // 221: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	205, // 222: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	143, // 223: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	144, // 224: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	150, // 225: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	147, // 226: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	166, // 227: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	152, // 228: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	154, // 229: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	156, // 230: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	158, // 231: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	160, // 232: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	162, // 233: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	164, // 234: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	137, // 235: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	139, // 236: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	141, // 237: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	134, // 238: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	131, // 239: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	129, // 240: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	218, // 241: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	210, // 242: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	212, // 243: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	214, // 244: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	216, // 245: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	218, // 246: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	208, // 247: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	207, // 248: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	31,  // 249: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	33,  // 250: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	35,  // 251: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	37,  // 252: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	39,  // 253: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	45,  // 254: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	47,  // 255: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	49,  // 256: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	51,  // 257: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	53,  // 258: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	55,  // 259: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	57,  // 260: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	59,  // 261: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	61,  // 262: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	72,  // 263: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	100, // 264: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	102, // 265: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	104, // 266: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	106, // 267: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	108, // 268: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	124, // 269: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	126, // 270: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	74,  // 271: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	76,  // 272: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	78,  // 273: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	43,  // 274: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	41,  // 275: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	88,  // 276: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	90,  // 277: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	92,  // 278: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	96,  // 279: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 280: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	94,  // 281: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	169, // 282: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 283: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	86,  // 284: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	80,  // 285: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	98,  // 286: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	110, // 287: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	115, // 288: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	117, // 289: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	119, // 290: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	128, // 291: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	64,  // 292: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	66,  // 293: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	68,  // 294: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	70,  // 295: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	172, // 296: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	174, // 297: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	177, // 298: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	179, // 299: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	182, // 300: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	182, // 301: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	184, // 302: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	186, // 303: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	188, // 304: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	190, // 305: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	174, // 306: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	193, // 307: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	196, // 308: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	198, // 309: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	200, // 310: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	202, // 311: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	204, // 312: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	206, // 313: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	146, // 314: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	145, // 315: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	151, // 316: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	148, // 317: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	167, // 318: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	153, // 319: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	155, // 320: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	157, // 321: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	159, // 322: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	161, // 323: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	163, // 324: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	165, // 325: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	138, // 326: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	140, // 327: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	142, // 328: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	136, // 329: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	132, // 330: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	130, // 331: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	219, // 332: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	211, // 333: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	213, // 334: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	215, // 335: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	217, // 336: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	219, // 337: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	209, // 338: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	213, // 339: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	249, // [249:340] is the sub-list for method output_type
+	158, // [158:249] is the sub-list for method input_type
+	158, // [158:158] is the sub-list for extension type_name
+	158, // [158:158] is the sub-list for extension extendee
+	0,   // [0:158] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -17204,37 +18345,37 @@ func file_shoal_v1_shoal_proto_init() {
 	}
 	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[109].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[133].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[142].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[136].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[145].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[140].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[149].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[232].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[245].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   246,
+			NumMessages:   260,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

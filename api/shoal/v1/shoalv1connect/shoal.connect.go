@@ -90,6 +90,10 @@ const (
 	ControlRemoveBlobProcedure = "/shoal.v1.Control/RemoveBlob"
 	// ControlTaskBlobsProcedure is the fully-qualified name of the Control's TaskBlobs RPC.
 	ControlTaskBlobsProcedure = "/shoal.v1.Control/TaskBlobs"
+	// ControlListVolumesProcedure is the fully-qualified name of the Control's ListVolumes RPC.
+	ControlListVolumesProcedure = "/shoal.v1.Control/ListVolumes"
+	// ControlMoveVolumeProcedure is the fully-qualified name of the Control's MoveVolume RPC.
+	ControlMoveVolumeProcedure = "/shoal.v1.Control/MoveVolume"
 	// ControlListNodesProcedure is the fully-qualified name of the Control's ListNodes RPC.
 	ControlListNodesProcedure = "/shoal.v1.Control/ListNodes"
 	// ControlUpdateNodeProcedure is the fully-qualified name of the Control's UpdateNode RPC.
@@ -132,6 +136,8 @@ const (
 	ControlCheckEndpointsProcedure = "/shoal.v1.Control/CheckEndpoints"
 	// ControlFindImageProcedure is the fully-qualified name of the Control's FindImage RPC.
 	ControlFindImageProcedure = "/shoal.v1.Control/FindImage"
+	// ControlSyncVolumesProcedure is the fully-qualified name of the Control's SyncVolumes RPC.
+	ControlSyncVolumesProcedure = "/shoal.v1.Control/SyncVolumes"
 	// ControlListAttachableProcedure is the fully-qualified name of the Control's ListAttachable RPC.
 	ControlListAttachableProcedure = "/shoal.v1.Control/ListAttachable"
 	// ControlListAttachedProcedure is the fully-qualified name of the Control's ListAttached RPC.
@@ -174,6 +180,8 @@ const (
 	NodeVolumeExportProcedure = "/shoal.v1.Node/VolumeExport"
 	// NodeVolumeImportProcedure is the fully-qualified name of the Node's VolumeImport RPC.
 	NodeVolumeImportProcedure = "/shoal.v1.Node/VolumeImport"
+	// NodeVolumeReadProcedure is the fully-qualified name of the Node's VolumeRead RPC.
+	NodeVolumeReadProcedure = "/shoal.v1.Node/VolumeRead"
 	// NodeExecProcedure is the fully-qualified name of the Node's Exec RPC.
 	NodeExecProcedure = "/shoal.v1.Node/Exec"
 	// NodeSignalProcedure is the fully-qualified name of the Node's Signal RPC.
@@ -254,6 +262,10 @@ type ControlClient interface {
 	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
 	// TaskBlobs gives a node what its tasks need.
 	TaskBlobs(context.Context, *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error)
+	// ListVolumes tells which nodes have which volumes, what is being moved, and what needs attention.
+	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
+	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
+	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
 	UpdateNode(context.Context, *connect.Request[v1.UpdateNodeRequest]) (*connect.Response[v1.UpdateNodeResponse], error)
 	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
@@ -286,6 +298,8 @@ type ControlClient interface {
 	// FindImage tells a node which others have an image that it is to run, and permits
 	// it to read the image from them.
 	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
+	// SyncVolumes tells the leader which volumes a node has, and returns the node's moves.
+	SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error)
 	// A node's calls for the containers of other programs on it. Workers may make them, too.
 	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
 	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
@@ -425,6 +439,18 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("TaskBlobs")),
 			connect.WithClientOptions(opts...),
 		),
+		listVolumes: connect.NewClient[v1.ListVolumesRequest, v1.ListVolumesResponse](
+			httpClient,
+			baseURL+ControlListVolumesProcedure,
+			connect.WithSchema(controlMethods.ByName("ListVolumes")),
+			connect.WithClientOptions(opts...),
+		),
+		moveVolume: connect.NewClient[v1.MoveVolumeRequest, v1.MoveVolumeResponse](
+			httpClient,
+			baseURL+ControlMoveVolumeProcedure,
+			connect.WithSchema(controlMethods.ByName("MoveVolume")),
+			connect.WithClientOptions(opts...),
+		),
 		listNodes: connect.NewClient[v1.ListNodesRequest, v1.ListNodesResponse](
 			httpClient,
 			baseURL+ControlListNodesProcedure,
@@ -545,6 +571,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("FindImage")),
 			connect.WithClientOptions(opts...),
 		),
+		syncVolumes: connect.NewClient[v1.SyncVolumesRequest, v1.SyncVolumesResponse](
+			httpClient,
+			baseURL+ControlSyncVolumesProcedure,
+			connect.WithSchema(controlMethods.ByName("SyncVolumes")),
+			connect.WithClientOptions(opts...),
+		),
 		listAttachable: connect.NewClient[v1.ListAttachableRequest, v1.ListAttachableResponse](
 			httpClient,
 			baseURL+ControlListAttachableProcedure,
@@ -594,6 +626,8 @@ type controlClient struct {
 	listBlobs         *connect.Client[v1.ListBlobsRequest, v1.ListBlobsResponse]
 	removeBlob        *connect.Client[v1.RemoveBlobRequest, v1.RemoveBlobResponse]
 	taskBlobs         *connect.Client[v1.TaskBlobsRequest, v1.TaskBlobsResponse]
+	listVolumes       *connect.Client[v1.ListVolumesRequest, v1.ListVolumesResponse]
+	moveVolume        *connect.Client[v1.MoveVolumeRequest, v1.MoveVolumeResponse]
 	listNodes         *connect.Client[v1.ListNodesRequest, v1.ListNodesResponse]
 	updateNode        *connect.Client[v1.UpdateNodeRequest, v1.UpdateNodeResponse]
 	removeNode        *connect.Client[v1.RemoveNodeRequest, v1.RemoveNodeResponse]
@@ -614,6 +648,7 @@ type controlClient struct {
 	report            *connect.Client[v1.ReportRequest, v1.ReportResponse]
 	checkEndpoints    *connect.Client[v1.CheckEndpointsRequest, v1.CheckEndpointsResponse]
 	findImage         *connect.Client[v1.FindImageRequest, v1.FindImageResponse]
+	syncVolumes       *connect.Client[v1.SyncVolumesRequest, v1.SyncVolumesResponse]
 	listAttachable    *connect.Client[v1.ListAttachableRequest, v1.ListAttachableResponse]
 	listAttached      *connect.Client[v1.ListAttachedRequest, v1.ListAttachedResponse]
 	changeAttached    *connect.Client[v1.ChangeAttachedRequest, v1.ChangeAttachedResponse]
@@ -720,6 +755,16 @@ func (c *controlClient) TaskBlobs(ctx context.Context, req *connect.Request[v1.T
 	return c.taskBlobs.CallUnary(ctx, req)
 }
 
+// ListVolumes calls shoal.v1.Control.ListVolumes.
+func (c *controlClient) ListVolumes(ctx context.Context, req *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error) {
+	return c.listVolumes.CallUnary(ctx, req)
+}
+
+// MoveVolume calls shoal.v1.Control.MoveVolume.
+func (c *controlClient) MoveVolume(ctx context.Context, req *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
+	return c.moveVolume.CallUnary(ctx, req)
+}
+
 // ListNodes calls shoal.v1.Control.ListNodes.
 func (c *controlClient) ListNodes(ctx context.Context, req *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error) {
 	return c.listNodes.CallUnary(ctx, req)
@@ -820,6 +865,11 @@ func (c *controlClient) FindImage(ctx context.Context, req *connect.Request[v1.F
 	return c.findImage.CallUnary(ctx, req)
 }
 
+// SyncVolumes calls shoal.v1.Control.SyncVolumes.
+func (c *controlClient) SyncVolumes(ctx context.Context, req *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error) {
+	return c.syncVolumes.CallUnary(ctx, req)
+}
+
 // ListAttachable calls shoal.v1.Control.ListAttachable.
 func (c *controlClient) ListAttachable(ctx context.Context, req *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error) {
 	return c.listAttachable.CallUnary(ctx, req)
@@ -866,6 +916,10 @@ type ControlHandler interface {
 	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
 	// TaskBlobs gives a node what its tasks need.
 	TaskBlobs(context.Context, *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error)
+	// ListVolumes tells which nodes have which volumes, what is being moved, and what needs attention.
+	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
+	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
+	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
 	UpdateNode(context.Context, *connect.Request[v1.UpdateNodeRequest]) (*connect.Response[v1.UpdateNodeResponse], error)
 	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
@@ -898,6 +952,8 @@ type ControlHandler interface {
 	// FindImage tells a node which others have an image that it is to run, and permits
 	// it to read the image from them.
 	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
+	// SyncVolumes tells the leader which volumes a node has, and returns the node's moves.
+	SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error)
 	// A node's calls for the containers of other programs on it. Workers may make them, too.
 	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
 	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
@@ -1033,6 +1089,18 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("TaskBlobs")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlListVolumesHandler := connect.NewUnaryHandler(
+		ControlListVolumesProcedure,
+		svc.ListVolumes,
+		connect.WithSchema(controlMethods.ByName("ListVolumes")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlMoveVolumeHandler := connect.NewUnaryHandler(
+		ControlMoveVolumeProcedure,
+		svc.MoveVolume,
+		connect.WithSchema(controlMethods.ByName("MoveVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlListNodesHandler := connect.NewUnaryHandler(
 		ControlListNodesProcedure,
 		svc.ListNodes,
@@ -1153,6 +1221,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("FindImage")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlSyncVolumesHandler := connect.NewUnaryHandler(
+		ControlSyncVolumesProcedure,
+		svc.SyncVolumes,
+		connect.WithSchema(controlMethods.ByName("SyncVolumes")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlListAttachableHandler := connect.NewUnaryHandler(
 		ControlListAttachableProcedure,
 		svc.ListAttachable,
@@ -1219,6 +1293,10 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlRemoveBlobHandler.ServeHTTP(w, r)
 		case ControlTaskBlobsProcedure:
 			controlTaskBlobsHandler.ServeHTTP(w, r)
+		case ControlListVolumesProcedure:
+			controlListVolumesHandler.ServeHTTP(w, r)
+		case ControlMoveVolumeProcedure:
+			controlMoveVolumeHandler.ServeHTTP(w, r)
 		case ControlListNodesProcedure:
 			controlListNodesHandler.ServeHTTP(w, r)
 		case ControlUpdateNodeProcedure:
@@ -1259,6 +1337,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlCheckEndpointsHandler.ServeHTTP(w, r)
 		case ControlFindImageProcedure:
 			controlFindImageHandler.ServeHTTP(w, r)
+		case ControlSyncVolumesProcedure:
+			controlSyncVolumesHandler.ServeHTTP(w, r)
 		case ControlListAttachableProcedure:
 			controlListAttachableHandler.ServeHTTP(w, r)
 		case ControlListAttachedProcedure:
@@ -1356,6 +1436,14 @@ func (UnimplementedControlHandler) TaskBlobs(context.Context, *connect.Request[v
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.TaskBlobs is not implemented"))
 }
 
+func (UnimplementedControlHandler) ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListVolumes is not implemented"))
+}
+
+func (UnimplementedControlHandler) MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.MoveVolume is not implemented"))
+}
+
 func (UnimplementedControlHandler) ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListNodes is not implemented"))
 }
@@ -1436,6 +1524,10 @@ func (UnimplementedControlHandler) FindImage(context.Context, *connect.Request[v
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.FindImage is not implemented"))
 }
 
+func (UnimplementedControlHandler) SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.SyncVolumes is not implemented"))
+}
+
 func (UnimplementedControlHandler) ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListAttachable is not implemented"))
 }
@@ -1476,6 +1568,8 @@ type NodeClient interface {
 	// VolumeExport and VolumeImport move the files of a volume as a tar archive.
 	VolumeExport(context.Context, *connect.Request[v1.VolumeExportRequest]) (*connect.ServerStreamForClient[v1.VolumeExportResponse], error)
 	VolumeImport(context.Context) *connect.ClientStreamForClient[v1.VolumeImportRequest, v1.VolumeImportResponse]
+	// VolumeRead sends the changes of a volume to the node that it is moved to.
+	VolumeRead(context.Context) *connect.BidiStreamForClient[v1.VolumeReadRequest, v1.VolumeReadResponse]
 	Exec(context.Context) *connect.BidiStreamForClient[v1.ExecRequest, v1.ExecResponse]
 	// Signal sends a signal to what Exec runs, or is attached to. In the stream of Exec it would
 	// wait behind input that the program doesn't read.
@@ -1629,6 +1723,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("VolumeImport")),
 			connect.WithClientOptions(opts...),
 		),
+		volumeRead: connect.NewClient[v1.VolumeReadRequest, v1.VolumeReadResponse](
+			httpClient,
+			baseURL+NodeVolumeReadProcedure,
+			connect.WithSchema(nodeMethods.ByName("VolumeRead")),
+			connect.WithClientOptions(opts...),
+		),
 		exec: connect.NewClient[v1.ExecRequest, v1.ExecResponse](
 			httpClient,
 			baseURL+NodeExecProcedure,
@@ -1765,6 +1865,7 @@ type nodeClient struct {
 	volumeRemove *connect.Client[v1.VolumeRemoveRequest, v1.VolumeRemoveResponse]
 	volumeExport *connect.Client[v1.VolumeExportRequest, v1.VolumeExportResponse]
 	volumeImport *connect.Client[v1.VolumeImportRequest, v1.VolumeImportResponse]
+	volumeRead   *connect.Client[v1.VolumeReadRequest, v1.VolumeReadResponse]
 	exec         *connect.Client[v1.ExecRequest, v1.ExecResponse]
 	signal       *connect.Client[v1.SignalRequest, v1.SignalResponse]
 	copy         *connect.Client[v1.CopyRequest, v1.CopyResponse]
@@ -1869,6 +1970,11 @@ func (c *nodeClient) VolumeExport(ctx context.Context, req *connect.Request[v1.V
 // VolumeImport calls shoal.v1.Node.VolumeImport.
 func (c *nodeClient) VolumeImport(ctx context.Context) *connect.ClientStreamForClient[v1.VolumeImportRequest, v1.VolumeImportResponse] {
 	return c.volumeImport.CallClientStream(ctx)
+}
+
+// VolumeRead calls shoal.v1.Node.VolumeRead.
+func (c *nodeClient) VolumeRead(ctx context.Context) *connect.BidiStreamForClient[v1.VolumeReadRequest, v1.VolumeReadResponse] {
+	return c.volumeRead.CallBidiStream(ctx)
 }
 
 // Exec calls shoal.v1.Node.Exec.
@@ -1990,6 +2096,8 @@ type NodeHandler interface {
 	// VolumeExport and VolumeImport move the files of a volume as a tar archive.
 	VolumeExport(context.Context, *connect.Request[v1.VolumeExportRequest], *connect.ServerStream[v1.VolumeExportResponse]) error
 	VolumeImport(context.Context, *connect.ClientStream[v1.VolumeImportRequest]) (*connect.Response[v1.VolumeImportResponse], error)
+	// VolumeRead sends the changes of a volume to the node that it is moved to.
+	VolumeRead(context.Context, *connect.BidiStream[v1.VolumeReadRequest, v1.VolumeReadResponse]) error
 	Exec(context.Context, *connect.BidiStream[v1.ExecRequest, v1.ExecResponse]) error
 	// Signal sends a signal to what Exec runs, or is attached to. In the stream of Exec it would
 	// wait behind input that the program doesn't read.
@@ -2137,6 +2245,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeVolumeImportProcedure,
 		svc.VolumeImport,
 		connect.WithSchema(nodeMethods.ByName("VolumeImport")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeVolumeReadHandler := connect.NewBidiStreamHandler(
+		NodeVolumeReadProcedure,
+		svc.VolumeRead,
+		connect.WithSchema(nodeMethods.ByName("VolumeRead")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeExecHandler := connect.NewBidiStreamHandler(
@@ -2289,6 +2403,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeVolumeExportHandler.ServeHTTP(w, r)
 		case NodeVolumeImportProcedure:
 			nodeVolumeImportHandler.ServeHTTP(w, r)
+		case NodeVolumeReadProcedure:
+			nodeVolumeReadHandler.ServeHTTP(w, r)
 		case NodeExecProcedure:
 			nodeExecHandler.ServeHTTP(w, r)
 		case NodeSignalProcedure:
@@ -2402,6 +2518,10 @@ func (UnimplementedNodeHandler) VolumeExport(context.Context, *connect.Request[v
 
 func (UnimplementedNodeHandler) VolumeImport(context.Context, *connect.ClientStream[v1.VolumeImportRequest]) (*connect.Response[v1.VolumeImportResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.VolumeImport is not implemented"))
+}
+
+func (UnimplementedNodeHandler) VolumeRead(context.Context, *connect.BidiStream[v1.VolumeReadRequest, v1.VolumeReadResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.VolumeRead is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Exec(context.Context, *connect.BidiStream[v1.ExecRequest, v1.ExecResponse]) error {

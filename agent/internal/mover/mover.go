@@ -1,0 +1,308 @@
+// Package mover is a node's part in keeping replicas with their volumes. It tells the managers which volumes the
+// node has, and copies a volume to or from another node when the managers move it.
+//
+// The managers own the phases of a move. A Mover only does what the current phase asks of its node, and each such
+// step can be repeated. So the next agent goes on after a crash at any moment.
+package mover
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	listEvery   = 10 * time.Second // finds what has changed without the agent, like a volume's first file
+	callTimeout = 15 * time.Second
+	retryEvery  = 200 * time.Millisecond
+	tellTimeout = 2 * time.Second
+)
+
+// Managers is the call that a Mover makes to the leader.
+type Managers interface {
+	SyncVolumes(context.Context, *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error)
+}
+
+// Config is what a Mover needs of its node.
+type Config struct {
+	Node     string // ID
+	Store    *volume.Store
+	Managers Managers
+	// Dial returns a client of another node, by its ID.
+	Dial func(node string) shoalv1connect.NodeClient
+	// Users names the containers that have a volume. With running, it leaves out those that have ended.
+	Users func(ctx context.Context, name string, running bool) ([]string, error)
+	// Checkpoint saves what the node knows of its tasks, so that the next agent doesn't start those that have ended.
+	Checkpoint func()
+	Log        *slog.Logger
+}
+
+// Mover is safe for concurrent use. All methods of a nil Mover do nothing.
+type Mover struct {
+	cfg  Config
+	wake chan struct{} // size 1
+	jobs sync.WaitGroup
+
+	fenceMu sync.Mutex // orders fencing with the removal of old fences; taken before mu
+
+	mu      sync.Mutex
+	changed uint64                // the managers' last change to this node's volumes or moves; 0: they keep no track
+	asked   int                   // counts the calls of Tell
+	told    int                   // how many of these the managers have had a list after
+	moves   []*shoalv1.VolumeMove // that this node has a part in
+	news    chan struct{}         // closed after each answer of the managers
+	working map[string]*job       // by the move's ID, and the part
+}
+
+// job is this node's work for one move.
+type job struct {
+	cancel context.CancelFunc
+	step   *shoalv1.SyncVolumesRequest_Step // guarded by Mover.mu
+	done   chan struct{}
+}
+
+// New returns a Mover, or nil for a node without volumes.
+func New(cfg Config) *Mover {
+	if cfg.Store == nil {
+		return nil
+	}
+	return &Mover{cfg: cfg, wake: make(chan struct{}, 1), news: make(chan struct{}), working: map[string]*job{}}
+}
+
+// Changed takes the index of the managers' last change to this node's volumes or moves.
+func (m *Mover) Changed(index uint64) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if index != m.changed {
+		m.changed = index
+		m.kick()
+	}
+}
+
+func (m *Mover) kick() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Tell waits for a moment until the managers know which volumes the node has now.
+func (m *Mover) Tell(ctx context.Context) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	m.asked++
+	want := m.asked
+	m.mu.Unlock()
+	m.kick()
+	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
+	defer cancel()
+	_ = m.await(ctx, func() bool { return m.changed == 0 || m.told >= want }) // Run goes on trying
+}
+
+// await waits until ok, which it calls with m.mu held, returns true.
+func (m *Mover) await(ctx context.Context, ok func() bool) error {
+	for {
+		m.mu.Lock()
+		done, news := ok(), m.news
+		m.mu.Unlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-news:
+		}
+	}
+}
+
+// move returns a move that this node has a part in, or nil. m.mu is held.
+func (m *Mover) move(id string) *shoalv1.VolumeMove {
+	if i := slices.IndexFunc(m.moves, func(v *shoalv1.VolumeMove) bool { return v.Id == id }); i >= 0 {
+		return m.moves[i]
+	}
+	return nil
+}
+
+// Run keeps the managers and the node in step until ctx ends.
+func (m *Mover) Run(ctx context.Context) {
+	if m == nil {
+		return
+	}
+	defer m.jobs.Wait()
+	var index, listedAt uint64 // of the last answer, and of the answer before the last list
+	var sent []*shoalv1.VolumeCopy
+	tick := time.NewTicker(listEvery)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		m.mu.Lock()
+		changed, asked, busy := m.changed, m.asked, len(m.moves) > 0
+		steps, result := m.steps()
+		m.mu.Unlock()
+		req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Index: index, Steps: steps}
+		list, fenced, err := m.list()
+		if err != nil {
+			m.cfg.Log.Warn("can't list volumes", "error", err)
+		} else if changed > listedAt || !slices.EqualFunc(list, sent, func(a, b *shoalv1.VolumeCopy) bool { return proto.Equal(a, b) }) {
+			req.Listed, req.Volumes = true, list
+		}
+		if changed == 0 || !req.Listed && !busy && changed <= index {
+			m.answered(asked, nil)
+			select {
+			case <-ctx.Done():
+			case <-m.wake:
+			case <-tick.C:
+			}
+			continue
+		}
+		req.Wait = !req.Listed && !result
+		resp, err := m.call(ctx, req)
+		if err != nil {
+			if connect.CodeOf(err) != connect.CodeCanceled {
+				m.cfg.Log.Debug("can't tell the managers of this node's volumes", "error", err)
+				sleep.For(ctx, retryEvery)
+			}
+			continue
+		}
+		if req.Listed {
+			listedAt, sent = req.Index, list
+		}
+		if index = resp.Index; resp.Changed > listedAt {
+			asked = 0 // the managers need a newer list
+		}
+		m.answered(asked, resp)
+		m.follow(ctx, resp.Moves, fenced)
+	}
+}
+
+// call makes one request. A request that only waits is given up when this node has something to say.
+func (m *Mover) call(ctx context.Context, req *shoalv1.SyncVolumesRequest) (*shoalv1.SyncVolumesResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	if req.Wait {
+		watching.Go(func() {
+			select {
+			case <-ctx.Done():
+			case <-m.wake:
+				cancel()
+			}
+		})
+	}
+	resp, err := m.cfg.Managers.SyncVolumes(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg, nil
+}
+
+func (m *Mover) answered(asked int, resp *shoalv1.SyncVolumesResponse) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.told = max(m.told, asked); resp != nil {
+		m.changed, m.moves = resp.Changed, resp.Moves
+	}
+	close(m.news)
+	m.news = make(chan struct{})
+}
+
+// list returns the node's named volumes, and the names of those that are fenced.
+func (m *Mover) list() (out []*shoalv1.VolumeCopy, fenced []string, err error) {
+	all, err := m.cfg.Store.List()
+	for _, v := range all {
+		if v.Anonymous {
+			continue
+		}
+		c := &shoalv1.VolumeCopy{Name: v.Name, Mounted: len(v.Options) > 0}
+		if !c.Mounted {
+			c.Empty, _ = m.cfg.Store.IsEmpty(v.Name) // one that can't be read may have data
+		}
+		if out = append(out, c); m.cfg.Store.Fenced(v.Name) != "" {
+			fenced = append(fenced, v.Name)
+		}
+	}
+	if len(out) > state.MaxNodeVolumes {
+		return nil, fenced, errTooMany
+	}
+	return out, fenced, err
+}
+
+// steps returns how far the jobs are, and whether the managers still have to hear of a result. m.mu is held.
+func (m *Mover) steps() (steps []*shoalv1.SyncVolumesRequest_Step, result bool) {
+	for _, j := range m.working {
+		steps = append(steps, proto.CloneOf(j.step))
+		answered := j.step.Result == state.StepPrecopied && m.move(j.step.Move).GetPhase() != spec.MoveCopying
+		result = result || j.step.Result != "" && !answered
+	}
+	return steps, result
+}
+
+// follow starts and ends jobs as the moves need them, and clears what moves that have ended have left.
+func (m *Mover) follow(ctx context.Context, moves []*shoalv1.VolumeMove, fenced []string) {
+	want, staged := map[string]func(context.Context, *job){}, []string(nil)
+	ids := map[string]string{}
+	for _, v := range moves {
+		switch {
+		case v.Leftover == m.cfg.Node:
+			want["remove "+v.Id], ids["remove "+v.Id] = func(ctx context.Context, j *job) { m.removeLeftover(ctx, j, v) }, v.Id
+		case v.To == m.cfg.Node && v.Phase != spec.MoveStarting:
+			want["fetch "+v.Id], ids["fetch "+v.Id] = func(ctx context.Context, j *job) { m.fetch(ctx, j, v) }, v.Id
+			staged = append(staged, v.Id)
+		}
+	}
+	m.unfence(fenced)
+	for key, j := range m.working { // only this goroutine changes the map
+		if want[key] == nil {
+			j.cancel()
+			<-j.done
+			m.mu.Lock()
+			delete(m.working, key)
+			m.mu.Unlock()
+		}
+	}
+	for key, work := range want {
+		if m.working[key] != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		j := &job{cancel: cancel, step: &shoalv1.SyncVolumesRequest_Step{Move: ids[key]}, done: make(chan struct{})}
+		m.mu.Lock()
+		m.working[key] = j
+		m.mu.Unlock()
+		m.jobs.Go(func() {
+			defer close(j.done)
+			work(ctx, j)
+		})
+	}
+	if err := m.cfg.Store.Unstage(staged); err != nil {
+		m.cfg.Log.Warn("can't remove an incomplete copy of a volume", "error", err)
+	}
+}
+
+// report has the managers told of a job's result.
+func (m *Mover) report(j *job, result string, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if j.step.Result = result; err != nil {
+		j.step.Message = err.Error()
+	}
+	m.kick()
+}

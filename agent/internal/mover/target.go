@@ -1,0 +1,186 @@
+package mover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/treesync"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	// The copy goes on while the replicas run, until a round writes fewer bytes than fewEnough or doesn't halve them.
+	maxRounds = 8
+	fewEnough = 16 << 20
+	// giveUpAfter is how long a target tries to reach its source.
+	giveUpAfter = 30 * time.Second
+	// stalledAfter is how long the source's disk may take for one step.
+	stalledAfter = 2 * time.Minute
+)
+
+// copying is a move at its target.
+type copying struct {
+	*Mover
+	job *job
+	of  *shoalv1.VolumeMove
+}
+
+// incoming is one volume of a move.
+type incoming struct {
+	name        string
+	receiver    treesync.Receiver
+	labels      map[string]string
+	done, total int64 // bytes
+}
+
+// fetch is the target's part of a move.
+func (m *Mover) fetch(ctx context.Context, j *job, v *shoalv1.VolumeMove) {
+	err := (&copying{m, j, v}).run(ctx)
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
+		m.cfg.Log.Warn("can't copy a volume from another node", "volumes", v.Volumes, "from", v.FromName, "error", err)
+		m.report(j, state.StepFailed, err)
+	default:
+		m.report(j, state.StepCopied, nil)
+	}
+}
+
+func (c *copying) run(ctx context.Context) error {
+	volumes, err := c.stage()
+	if err != nil {
+		return err
+	}
+	if c.of.Phase == spec.MoveCopying {
+		if err := c.precopy(ctx, volumes); err != nil {
+			return err
+		}
+		c.report(c.job, state.StepPrecopied, nil)
+	}
+	if err := c.await(ctx, func() bool { return c.move(c.of.Id).GetPhase() == spec.MoveFinishing }); err != nil {
+		return err
+	}
+	if _, err := c.round(ctx, volumes, true); err != nil {
+		return err
+	}
+	for _, v := range volumes {
+		users := func(ctx context.Context) ([]string, error) { return c.cfg.Users(ctx, v.name, false) }
+		if err := c.cfg.Store.Install(ctx, c.of.Id, v.name, v.labels, users); err != nil {
+			return fmt.Errorf("%s can't store volume %s: %w", c.of.ToName, v.name, err)
+		}
+	}
+	return nil
+}
+
+// stage returns the volumes that are still to be copied. An earlier agent may have installed some.
+func (c *copying) stage() (volumes []*incoming, err error) {
+	for _, name := range c.of.Volumes {
+		if c.cfg.Store.Installed(c.of.Id, name) {
+			continue
+		}
+		v := &incoming{name: name}
+		if v.receiver.Dir, err = c.cfg.Store.Stage(c.of.Id, name); err != nil {
+			return nil, fmt.Errorf("%s can't store volume %s: %w", c.of.ToName, name, err)
+		}
+		v.receiver.Progress = func(done, total int64) {
+			done = max(done, v.done) // later rounds begin at 0 again
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.job.step.CopiedBytes += done - v.done
+			c.job.step.TotalBytes += total - v.total
+			v.done, v.total = done, total
+		}
+		volumes = append(volumes, v)
+	}
+	return volumes, nil
+}
+
+// precopy copies what it can while the replicas run.
+func (c *copying) precopy(ctx context.Context, volumes []*incoming) error {
+	var before int64
+	for i := range maxRounds {
+		written, err := c.round(ctx, volumes, false)
+		if err != nil || written < fewEnough || i > 0 && written > before/2 {
+			return err
+		}
+		before = written
+	}
+	return nil
+}
+
+// round brings each volume up to date once, and returns how many bytes that took.
+func (c *copying) round(ctx context.Context, volumes []*incoming, final bool) (written int64, err error) {
+	for _, v := range volumes {
+		for limit := time.Now().Add(giveUpAfter); ; {
+			n, err := c.try(ctx, v, final)
+			if written += n; err == nil {
+				break
+			}
+			var disk *treesync.DiskError
+			if errors.As(err, &disk) {
+				return 0, fmt.Errorf("%s can't store volume %s: %w", c.of.ToName, v.name, err)
+			}
+			if n > 0 {
+				limit = time.Now().Add(giveUpAfter)
+			}
+			var rpc *connect.Error
+			refused := errors.As(err, &rpc) && connect.IsWireError(rpc) && rpc.Code() == connect.CodeFailedPrecondition
+			if refused || time.Now().After(limit) || !sleep.For(ctx, retryEvery) {
+				if rpc != nil {
+					err = rpc.Unwrap()
+				}
+				return 0, fmt.Errorf("can't read volume %s from %s: %w", v.name, c.of.FromName, err)
+			}
+		}
+	}
+	return written, nil
+}
+
+// try makes one call to the source.
+func (c *copying) try(ctx context.Context, v *incoming, final bool) (written int64, err error) {
+	if err := v.receiver.Resume(ctx); err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream := c.cfg.Dial(c.of.From).VolumeRead(ctx)
+	// A read of a stream whose request is still open doesn't end with the context by itself.
+	defer context.AfterFunc(ctx, func() { _ = stream.CloseRequest() })()
+	defer func() { _, _ = stream.CloseRequest(), stream.CloseResponse() }()
+	receive := func() (*shoalv1.VolumeReadResponse, error) {
+		defer time.AfterFunc(stalledAfter, cancel).Stop()
+		return stream.Receive()
+	}
+	send := func(req *shoalv1.VolumeReadRequest) error {
+		req.Node = c.cfg.Node
+		err := stream.Send(req)
+		if errors.Is(err, io.EOF) { // the answer says why
+			if _, why := receive(); why != nil {
+				return why
+			}
+		}
+		return err
+	}
+	if err := send(&shoalv1.VolumeReadRequest{Move: c.of.Id, Name: v.name, Final: final}); err != nil {
+		return 0, err
+	}
+	first, err := receive()
+	if err != nil {
+		return 0, err
+	}
+	v.labels = first.Labels
+	in := &msgio.Reader{Next: func() ([]byte, error) {
+		next, err := receive()
+		return next.GetData(), err
+	}}
+	return v.receiver.Round(ctx, in, writer(func(b []byte) error { return send(&shoalv1.VolumeReadRequest{Data: b}) }))
+}

@@ -1,0 +1,271 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// This file tells users about their volumes. Nothing in it changes the state.
+
+// VolumeCopy is a named volume on one node.
+type VolumeCopy struct {
+	Name           string
+	Node, NodeName string
+	Empty, Mounted bool
+	Writers        []string // names of the services whose replicas return to it
+}
+
+// VolumeCopies returns the copies of all volumes, by name, then by the node's name.
+func (s *State) VolumeCopies() (out []VolumeCopy) {
+	for _, vol := range s.volumes.byName {
+		for _, c := range vol.copies {
+			out = append(out, VolumeCopy{vol.name, c.Node, s.copyNode(c), c.Empty, c.Mounted, s.writers(vol, c.Node)})
+		}
+	}
+	slices.SortFunc(out, func(a, b VolumeCopy) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.NodeName, b.NodeName), cmp.Compare(a.Node, b.Node))
+	})
+	return out
+}
+
+// VolumeWarning is something about a volume that needs attention.
+type VolumeWarning struct {
+	Kind    string // spec.VolumeWaits, …
+	Volume  string
+	Service string // name
+	Node    string // ID of the node that has the data
+	Message string
+	Hint    string
+}
+
+// VolumeWarnings returns all warnings about volumes.
+func (s *State) VolumeWarnings() (out []VolumeWarning) {
+	if !s.tracksVolumes() {
+		return nil
+	}
+	p := newPlanner(s, 0)
+	for _, name := range slices.Sorted(maps.Keys(s.svcNames)) {
+		if v := s.serviceNamed(name); len(v.Spec.Task.Mounts) > 0 && !v.Spec.Global() {
+			out = append(out, p.serviceWarnings(v)...)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.volumes.byName)) {
+		out = append(out, s.copyWarnings(s.volumes.byName[name])...)
+	}
+	for _, m := range s.volumes.moves {
+		if n := s.nodes[m.Leftover]; n != nil && n.Status != spec.NodeReady {
+			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", n.ID,
+				fmt.Sprintf("%s is down, and still has a copy of %s that a move has left there", n.Name, volumesText(m.Volumes)),
+				"bring " + n.Name + " back, which removes the copy, or remove the node"})
+		}
+	}
+	return out
+}
+
+func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
+	name := v.Spec.Name
+	for _, t := range v.tasks {
+		if w := p.replicaWarning(v, t); w.Kind != "" {
+			w.Message = fmt.Sprintf("replica %s.%d %s", name, t.Slot, w.Message)
+			out = append(out, w)
+		}
+	}
+	if !v.failsOver {
+		return out
+	}
+	for _, u := range v.VolumeUses(1) {
+		if d := p.s.dataOf(v, 1, u); u.Own && u.Writes && (len(d.copies) == 0 || !d.copies[0].Mounted) {
+			return append(out, VolumeWarning{spec.VolumeFailsOver, u.Name, name, "",
+				fmt.Sprintf("service %s was created by an earlier version: if the node with volume %s fails, "+
+					"the replica starts on another node without its data", name, u.Name),
+				fmt.Sprintf("run 'shoal svc update --on-missing-volume wait %s', or choose 'empty' to keep this", name)})
+		}
+	}
+	return out
+}
+
+// replicaWarning returns why a task waits for its data, or can't leave its node because of it. Its Kind is empty
+// if neither is the case.
+func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
+	n := p.s.nodes[t.Node]
+	if !t.Live() || n == nil && !strings.HasPrefix(t.Status.Message, spec.WaitsForData) {
+		return VolumeWarning{}
+	}
+	if n != nil && (len(t.volumes.Names) == 0 || keeps(n) && allow(p.s.rulesOf(v), n.Node)) {
+		return VolumeWarning{}
+	}
+	bound := slices.DeleteFunc(p.s.allDataOf(v, t.Slot), func(d data) bool { return !d.binds })
+	if len(bound) == 0 || n != nil && p.s.activeMove(bound[0].volume) != nil {
+		return VolumeWarning{}
+	}
+	w := VolumeWarning{Volume: bound[0].volume, Service: v.Spec.Name, Node: bound[0].copies[0].Node}
+	if n != nil && !keeps(n) {
+		if !p.s.anchored(v, t.Slot, n) {
+			return VolumeWarning{}
+		}
+		if _, stuck := p.drainMove(t); stuck != "" {
+			w.Kind, w.Message = spec.VolumeStays, stuckText(n, w.Volume, stuck)
+			w.Hint = fmt.Sprintf("the drain goes on when a node can take it; "+
+				"to leave without the data, run 'shoal svc update --on-missing-volume empty %s'", v.Spec.Name)
+		}
+		return w
+	}
+	if !v.waitsForData() {
+		return VolumeWarning{}
+	}
+	sv := p.known(v)
+	p.prepare(sv)
+	var cause string
+	cause, w.Hint = p.dataOutOfReach(sv, bound)
+	if w.Kind, w.Message = spec.VolumeWaits, spec.WaitsForData+": "+cause; n != nil {
+		w.Kind, w.Message = spec.VolumeStays, "stays with its data: "+cause
+	}
+	return w
+}
+
+func stuckText(n *node, volume, why string) string {
+	return fmt.Sprintf("keeps running on %s, because volume %s can't move: %s", n.Name, volume, why)
+}
+
+// copyWarnings returns the copies of a volume that have data which the volume's services don't see.
+func (s *State) copyWarnings(vol *volume) (out []VolumeWarning) {
+	if len(vol.copies) < 2 {
+		return nil
+	}
+	for _, c := range vol.ranked() {
+		if c.Empty && !c.Mounted || s.moveAt(vol.name, c.Node) != nil {
+			continue
+		}
+		name := s.copyNode(c)
+		remove := fmt.Sprintf("'shoal volume rm --node %s %s'", name, vol.name)
+		if now := s.leftFor(vol, c); now != nil {
+			out = append(out, VolumeWarning{spec.VolumeDiverged, vol.name, c.LeftBy, c.Node,
+				fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
+					c.LeftBy, vol.name, s.copyNode(now), name),
+				fmt.Sprintf("to return to that data, scale %s to 0, run 'shoal volume rm --node %s %s', and scale it up; "+
+					"to give it up, run %s", c.LeftBy, s.copyNode(now), vol.name, remove)})
+		} else if service, now := s.soleWriter(vol); now != nil && now != c && c.Used == 0 && c.hasData() &&
+			len(s.holders(c.Node, vol.name)) == 0 {
+			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, service, c.Node,
+				fmt.Sprintf("service %s uses volume %s on %s, and %s has a volume of that name with other data",
+					service, vol.name, s.copyNode(now), name),
+				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove)})
+		}
+	}
+	return out
+}
+
+// leftFor returns the copy that a service uses instead of one that it left, or nil.
+func (s *State) leftFor(vol *volume, c *volumeCopy) *volumeCopy {
+	if c.LeftBy == "" || vol.hasHome(c.LeftBy, c.Node) {
+		return nil
+	}
+	if now := vol.copies[vol.home(c.LeftBy, 0, true)]; now != nil && (!now.Mounted || !c.Mounted) {
+		return now
+	}
+	return nil
+}
+
+// soleWriter returns the only service that writes to a volume and its copy, if only one replica does.
+func (s *State) soleWriter(vol *volume) (string, *volumeCopy) {
+	for service, slots := range vol.homes {
+		if len(vol.homes) == 1 && len(slots) == 1 && s.serviceNamed(service) != nil {
+			return service, vol.copies[vol.home(service, 0, true)]
+		}
+	}
+	return "", nil
+}
+
+// VolumeNote returns what the user of a replica should know about its volumes, or "".
+func (s *State) VolumeNote(taskID string) string {
+	t := s.tasks[taskID]
+	if t == nil || len(t.volumes.Names) == 0 || !t.Live() || s.services[t.Service] == nil {
+		return ""
+	}
+	v := s.services[t.Service]
+	var notes []string
+	l := t.volumes.Lacks
+	if l != nil && (s.nodes[l.Node] == nil || s.volumes.copyOn(l.Volume, l.Node) != nil) {
+		notes = append(notes, l.Message)
+	}
+	for _, u := range s.usesOf(t) {
+		vol := s.volumes.byName[u.Name]
+		if m := s.activeMove(u.Name); m != nil && m.From == t.Node {
+			notes = append(notes, fmt.Sprintf("volume %s is being moved to %s", u.Name, s.nodeName(m.To)))
+		}
+		if vol == nil || !u.Own {
+			continue
+		}
+		for _, c := range vol.ranked() {
+			told := l != nil && l.Volume == u.Name && l.Node == c.Node
+			if c.LeftBy == v.Spec.Name && c.hasData() && !told && s.leftFor(vol, c) != nil {
+				notes = append(notes, fmt.Sprintf("runs without the newer data of volume %s that is on %s", u.Name, s.copyNode(c)))
+			}
+		}
+	}
+	if w := newPlanner(s, 0).replicaWarning(v, t); w.Kind != "" {
+		notes = append(notes, w.Message)
+	}
+	return strings.Join(notes, "; ")
+}
+
+// Drained is what a drain does to a replica that writes to a volume of the node.
+type Drained struct {
+	Task    string // ID
+	Service string // name
+	Volume  string
+	Outcome string // spec.DrainMoves, …
+	Message string
+}
+
+// DrainOf returns what the drain of a node does, or would do, to its replicas with volumes, oldest first.
+func (s *State) DrainOf(ref string) ([]Drained, error) {
+	n, err := s.node(ref)
+	if err != nil {
+		return nil, err
+	}
+	var out []Drained
+	p := newPlanner(s, 0)
+	for _, t := range slices.SortedFunc(maps.Values(n.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) }) {
+		v := s.services[t.Service]
+		if v == nil || v.Spec.Global() || !t.Live() {
+			continue
+		}
+		uses := v.VolumeUses(t.Slot)
+		i := slices.IndexFunc(uses, func(u spec.VolumeUse) bool {
+			c := s.volumes.copyOn(u.Name, n.ID)
+			return u.Writes && (c == nil || !c.Mounted)
+		})
+		if i < 0 {
+			continue
+		}
+		d := Drained{Task: t.ID, Service: v.Spec.Name, Volume: cmp.Or(s.anchor(v, t.Slot, n), uses[i].Name)}
+		d.Outcome, d.Message = p.drainOutcome(v, t, d.Volume)
+		d.Message = fmt.Sprintf("replica %s.%d %s", v.Spec.Name, t.Slot, d.Message)
+		out = append(out, d)
+	}
+	return out, nil
+}
+
+func (p *planner) drainOutcome(v *service, t *task, volume string) (outcome, message string) {
+	n := p.s.nodes[t.Node]
+	switch {
+	case p.s.pinnedTo(v, n):
+		return spec.DrainStops, fmt.Sprintf("can run only on %s: it stops until the node is active again", n.Name)
+	case !p.s.anchored(v, t.Slot, n):
+		return spec.DrainLeaves, fmt.Sprintf("starts on another node, without the data that volume %s has on %s", volume, n.Name)
+	}
+	m, stuck := p.s.activeMove(volume), ""
+	if m == nil || m.From != n.ID {
+		m, stuck = p.drainMove(t)
+	}
+	if stuck != "" {
+		return spec.DrainStays, stuckText(n, volume, stuck)
+	}
+	return spec.DrainMoves, fmt.Sprintf("moves to %s with %s", p.s.nodeName(m.To), volumesText(m.Volumes))
+}

@@ -1,0 +1,324 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// This file decides where a replica with volumes may run. It returns to the node that has its data. If that node
+// can't take it, the replica waits if the data is its own, and otherwise goes to the best other node.
+
+// data is where a replica finds one of its volumes.
+type data struct {
+	volume string
+	copies []*volumeCopy // any of which will do; none: the volume doesn't exist yet
+	mine   bool          // the replica wrote it, or no other service does
+	// binds is set if the data is the replica's alone, and is only on these nodes.
+	binds bool
+}
+
+func (d data) on(node string) bool {
+	return slices.ContainsFunc(d.copies, func(c *volumeCopy) bool { return c.Node == node })
+}
+
+// dataOf returns where the replica of a slot finds a volume.
+func (s *State) dataOf(v *service, slot int, u spec.VolumeUse) data {
+	d, vol := data{volume: u.Name}, s.volumes.byName[u.Name]
+	if vol == nil {
+		return d
+	}
+	if home := vol.home(v.Spec.Name, slot, u.Own); home != "" && u.Writes {
+		c := vol.copies[home]
+		d.copies, d.mine, d.binds = []*volumeCopy{c}, true, u.Own && !c.Mounted
+		return d
+	}
+	if !u.Own {
+		return d
+	}
+	d.copies, d.mine = vol.newest(), u.Writes
+	for service := range vol.homes {
+		d.mine = d.mine && s.serviceNamed(service) == nil
+	}
+	d.binds = d.mine && len(d.copies) > 0 && d.copies[0].hasData() &&
+		!slices.ContainsFunc(s.holders(d.copies[0].Node, u.Name), func(t *task) bool { return s.ofOtherService(v, t) })
+	return d
+}
+
+func (s *State) ofOtherService(v *service, t *task) bool {
+	o := s.services[t.Service]
+	return o != nil && o != v && !o.removed
+}
+
+// allDataOf returns dataOf each volume of a slot that exists, those that bind first.
+func (s *State) allDataOf(v *service, slot int) (out []data) {
+	if !s.tracksVolumes() || v == nil || v.Spec.Global() {
+		return nil
+	}
+	for _, u := range v.VolumeUses(slot) {
+		if d := s.dataOf(v, slot, u); len(d.copies) > 0 {
+			out = append(out, d)
+		}
+	}
+	weight := func(d data) int { return slices.Index([]bool{d.binds, d.mine, true}, true) }
+	slices.SortStableFunc(out, func(a, b data) int { return weight(a) - weight(b) })
+	return out
+}
+
+// waitsForData reports whether the service's replicas wait for the nodes that have their own volumes.
+func (v *service) waitsForData() bool {
+	return !v.failsOver && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty
+}
+
+// hasSlotVolumes reports whether the service writes to a volume for each slot.
+func (v *service) hasSlotVolumes() bool {
+	many := v.Service
+	many.Spec.Replicas = 2
+	return slices.ContainsFunc(many.VolumeUses(1), func(u spec.VolumeUse) bool { return u.Own && u.Writes })
+}
+
+// anchor returns the volume that keeps a replica on a node that is drained until the volume has moved, or "".
+func (s *State) anchor(v *service, slot int, n *node) string {
+	for _, d := range s.allDataOf(v, slot) {
+		if d.binds && d.on(n.ID) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !s.pinnedTo(v, n) {
+			return d.volume
+		}
+	}
+	return ""
+}
+
+func (s *State) anchored(v *service, slot int, n *node) bool { return s.anchor(v, slot, n) != "" }
+
+// pinnedTo reports whether a service's constraints allow only one node. A drain stops such a service, like any
+// other that can't run elsewhere.
+func (s *State) pinnedTo(v *service, n *node) bool {
+	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, "", 0)
+	if len(v.Spec.Constraints)+len(s.pinned(v.Spec.Networks)) == 0 || !allow(rules, n.Node) {
+		return false
+	}
+	return !slices.ContainsFunc(s.order, func(o *node) bool { return o != n && allow(rules, o.Node) })
+}
+
+// opensFor reports whether a node takes a slot's next task, as far as the node's status and the moves decide that.
+func (s *State) opensFor(v *service, slot int, n *node) bool {
+	if n == nil || n.Status != spec.NodeReady || !assignable(n) && (keeps(n) || !s.anchored(v, slot, n)) {
+		return false
+	}
+	return s.blockingMove(v, slot, n.ID) == nil
+}
+
+// blockingMove returns the move that keeps a slot's volumes from being used on a node, or nil.
+func (s *State) blockingMove(v *service, slot int, node string) *spec.VolumeMove {
+	for _, m := range s.volumes.moves {
+		if blocks(m, node) && slices.ContainsFunc(v.VolumeUses(slot), func(u spec.VolumeUse) bool {
+			return slices.Contains(m.Volumes, u.Name)
+		}) {
+			return m
+		}
+	}
+	return nil
+}
+
+// accepts reports whether a slot's next task may be assigned to a node.
+func (s *State) accepts(v *service, slot int, n *node) bool {
+	if !s.opensFor(v, slot, n) {
+		return false
+	}
+	return !v.waitsForData() || !slices.ContainsFunc(s.allDataOf(v, slot), func(d data) bool { return d.binds && !d.on(n.ID) })
+}
+
+// pickFor is pick for the next task of a slot.
+func (p *planner) pickFor(sv *servicePlan, slot int) (int, string) {
+	v := sv.v
+	if sv.home = sv.mode.home(p, slot); len(v.Spec.Task.Mounts) == 0 {
+		return p.pick(sv)
+	}
+	p.prepare(sv)
+	defer func() { sv.only = nil }()
+	among := func(ok func(n *node) bool) (int, string) {
+		sv.only = func(i int) bool { return ok(p.nodes[i]) && p.s.opensFor(v, slot, p.nodes[i]) }
+		return p.pick(sv)
+	}
+	all := p.s.allDataOf(v, slot)
+	for _, d := range all {
+		if m := p.s.moveAt(d.volume, d.copies[0].Node); m != nil && blocks(m, d.copies[0].Node) {
+			return -1, fmt.Sprintf("%s %s to %s", spec.WaitsForMove, d.volume, p.s.nodeName(m.To))
+		}
+	}
+	bound := slices.DeleteFunc(slices.Clone(all), func(d data) bool { return !d.binds })
+	if len(bound) > 0 && v.waitsForData() {
+		i, _ := among(func(n *node) bool { return !slices.ContainsFunc(bound, func(d data) bool { return !d.on(n.ID) }) })
+		if i < 0 {
+			cause, hint := p.dataOutOfReach(sv, bound)
+			return -1, spec.WaitsForData + ": " + cause + ": " + hint
+		}
+		return i, ""
+	}
+	for _, nodes := range p.preferred(sv, slot, all) {
+		if i, _ := among(func(n *node) bool { return slices.Contains(nodes, n.ID) }); i >= 0 {
+			return i, ""
+		}
+		if p.makesRoom(sv, slot, nodes) {
+			return -1, afterOld
+		}
+	}
+	return among(func(*node) bool { return true })
+}
+
+// makesRoom reports whether one of the nodes would take a slot's next task if the one before it had ended there.
+func (p *planner) makesRoom(sv *servicePlan, slot int, nodes []string) bool {
+	return sv.without == nil && slices.ContainsFunc(sv.v.slot(slot), func(t *task) bool {
+		if !p.s.mayRun(t) || t.Status.State.Ended() || !slices.Contains(nodes, t.Node) {
+			return false
+		}
+		sv.without = t
+		defer func() { sv.without = nil }()
+		return p.takes(sv, p.idx[t.Node])
+	})
+}
+
+// preferred returns the sets of nodes that a slot's next task goes to if it can, the best first.
+func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]string) {
+	v, last := sv.v, lastPlaced(sv.v, slot)
+	if v.Spec.Global() || last != nil && last.rev == 0 { // see rebalance
+		return nil
+	}
+	// Nodes on which the service keeps failing are preferred only for the data that it wrote there.
+	add := func(always bool, nodes ...string) {
+		if nodes = slices.DeleteFunc(nodes, func(id string) bool {
+			i, ok := p.idx[id]
+			return !ok || !always && sv.fails[i] >= failMost
+		}); len(nodes) > 0 {
+			out = append(out, nodes)
+		}
+	}
+	for _, d := range all {
+		var nodes []string
+		for _, c := range d.copies {
+			nodes = append(nodes, c.Node)
+		}
+		add(d.mine && d.copies[0].hasData(), nodes...)
+	}
+	uses := v.VolumeUses(slot)
+	for _, u := range uses {
+		if !u.Own {
+			continue
+		}
+		if vol := p.s.volumes.byName[u.Name]; vol != nil {
+			for _, c := range vol.ranked() {
+				add(false, c.Node)
+			}
+		}
+		if i, ok := p.claims[u.Name]; ok {
+			add(false, p.nodes[i].ID)
+		}
+	}
+	// The ledger has neither directories of nodes, nor anything while older managers are in the cluster.
+	untracked := !p.s.tracksVolumes() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
+	if last != nil && (untracked || v.OwnsFiles()) {
+		add(last.started != 0, last.Node)
+	}
+	return out
+}
+
+// lastPlaced returns the task of a slot that ran last, or nil.
+func lastPlaced(v *service, slot int) (last *task) {
+	for _, t := range v.slot(slot) {
+		if t.Node != "" && (t.started != 0 || hasRun(t.Status)) && (last == nil || !last.Live()) {
+			last = t
+		}
+	}
+	return last
+}
+
+// noteClaims remembers that this plan puts a slot's volumes on a node, for other services with the same volumes.
+func (p *planner) noteClaims(sv *servicePlan, slot, node int) {
+	for _, u := range sv.v.VolumeUses(slot) {
+		if _, ok := p.claims[u.Name]; !ok && p.s.tracksVolumes() {
+			if p.claims == nil {
+				p.claims = map[string]int{}
+			}
+			p.claims[u.Name] = node
+		}
+	}
+}
+
+// awaitsMove reports whether a task has no node because its volume is being moved.
+func awaitsMove(t *task) bool { return strings.HasPrefix(t.Status.Message, spec.WaitsForMove) }
+
+// dataOutOfReach says why a replica can't run where its data is, and what its user can do.
+func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (cause, hint string) {
+	d, service := bound[0], sv.v.Spec.Name
+	c := d.copies[0]
+	name, n := p.s.copyNode(c), p.s.nodes[c.Node]
+	for _, o := range bound[1:] {
+		if !o.on(c.Node) {
+			return fmt.Sprintf("volume %s is on %s, but volume %s is on %s", d.volume, name, o.volume, p.s.copyNode(o.copies[0])),
+				fmt.Sprintf("run 'shoal volume move %s %s'", o.volume, name)
+		}
+	}
+	cause = fmt.Sprintf("volume %s is on %s, which %s", d.volume, name, p.refusal(sv, n))
+	switch {
+	case n == nil:
+		hint = "join it again under that name"
+	case n.Status != spec.NodeReady:
+		hint = "bring " + name + " back"
+	case !assignable(n):
+		hint = fmt.Sprintf("run 'shoal node update --availability active %s'", name)
+	default:
+		hint = "change the service or the node"
+	}
+	if n != nil && p.s.pinnedTo(sv.v, n) {
+		return cause, hint
+	}
+	if n != nil && n.Status == spec.NodeReady {
+		hint += fmt.Sprintf(", or move the data with 'shoal volume move %s NODE'", d.volume)
+	}
+	return cause, hint + fmt.Sprintf(", or start without the data: 'shoal svc update --on-missing-volume empty %s'", service)
+}
+
+// refusal says why a node doesn't take a task of the service, as the end of "node2, which …".
+func (p *planner) refusal(sv *servicePlan, n *node) string {
+	if why := unavailable(n); why != "" && (n == nil || n.Status != spec.NodeReady) {
+		return why
+	}
+	for _, r := range sv.rules {
+		switch {
+		case r.fits(n.Node):
+		case slices.Contains(sv.v.Spec.Constraints, r.name):
+			return "doesn't meet constraint " + r.name
+		default:
+			return "lacks " + r.name
+		}
+	}
+	i := p.idx[n.ID]
+	switch holder := p.portTaken(sv, i); {
+	case holder != "":
+		return "has a port of the service published by " + holder
+	case p.enough(sv, i):
+		return "has the maximum of replicas"
+	case p.short(sv, i):
+		return "has too little free CPU or memory"
+	}
+	if why := unavailable(n); why != "" {
+		return why
+	}
+	return "is busy with a move of one of the volumes"
+}
+
+// unavailable says why a node takes no new tasks, as the end of "node2 …"; "" if it does.
+func unavailable(n *node) string {
+	switch {
+	case n == nil:
+		return "was removed from the cluster"
+	case n.Status != spec.NodeReady:
+		return "is down"
+	case n.Availability == spec.AvailabilityDrain:
+		return "is drained"
+	case n.Availability != spec.AvailabilityActive:
+		return "is paused"
+	}
+	return ""
+}

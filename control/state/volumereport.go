@@ -1,0 +1,136 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// MaxNodeVolumes is how many named volumes a node may report.
+const MaxNodeVolumes = 10_000
+
+// ReportVolumes is what a node says of its volumes and moves.
+type ReportVolumes struct {
+	Node string `json:"node,omitempty" level:"8"` // ID
+	// Index is one that the state had before the node listed its volumes. The list says nothing about a copy that
+	// has changed since.
+	Index uint64        `json:"index,omitempty" level:"8"`
+	Found []FoundVolume `json:"found,omitempty" level:"8"`
+	Gone  []string      `json:"gone,omitempty" level:"8"` // names
+	Steps []MoveStep    `json:"steps,omitempty" level:"8"`
+	Now   int64         `json:"now,omitempty" level:"8"` // Unix milliseconds, the leader's clock
+}
+
+// FoundVolume is a named volume in a node's list.
+type FoundVolume struct {
+	Name    string `json:"name,omitempty" level:"8"`
+	Empty   bool   `json:"empty,omitempty" level:"8"`
+	Mounted bool   `json:"mounted,omitempty" level:"8"`
+}
+
+// VolumesIndex returns the index of the last change to a node's copies or moves. It returns 0 if the managers don't
+// keep track of volumes.
+func (s *State) VolumesIndex(node string) uint64 {
+	if !s.tracksVolumes() {
+		return 0
+	}
+	return max(s.volumes.changed[node], s.volumes.restored, 1)
+}
+
+// VolumeNews returns the Found and Gone of a report that brings the state in line with a node's list.
+func (s *State) VolumeNews(node string, index uint64, list []FoundVolume) (found []FoundVolume, gone []string) {
+	held, listed := s.heldOn(node), map[string]bool{}
+	for _, f := range list {
+		if !listed[f.Name] && s.isNews(node, index, f, held) {
+			found = append(found, f)
+		}
+		listed[f.Name] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.volumes.byNode[node])) {
+		if !listed[name] && s.isGone(node, index, name, held) {
+			gone = append(gone, name)
+		}
+	}
+	return found, gone
+}
+
+// heldOn returns the names of the volumes that a node's tasks have.
+func (s *State) heldOn(node string) map[string]bool {
+	held := map[string]bool{}
+	if n := s.nodes[node]; n != nil {
+		for _, t := range n.tasks {
+			for _, name := range t.volumes.Names {
+				held[name] = held[name] || t.holds()
+			}
+		}
+	}
+	return held
+}
+
+// isNews reports whether the ledger has to change for a volume that a node has.
+func (s *State) isNews(node string, index uint64, f FoundVolume, held map[string]bool) bool {
+	if s.moveAt(f.Name, node) != nil || spec.ValidateVolumeName(f.Name) != nil {
+		return false
+	}
+	c := s.volumes.copyOn(f.Name, node)
+	if c == nil {
+		// A move may have removed it since the list was made.
+		return !slices.ContainsFunc(s.volumes.moves, func(m *spec.VolumeMove) bool {
+			return m.Version > index && (m.From == node || m.To == node) && slices.Contains(m.Volumes, f.Name)
+		})
+	}
+	return c.Version <= index && (c.Mounted != f.Mounted || c.Empty != f.Empty && !held[f.Name])
+}
+
+// isGone reports whether the ledger has to forget a copy that its node doesn't list.
+func (s *State) isGone(node string, index uint64, name string, held map[string]bool) bool {
+	c := s.volumes.copyOn(name, node)
+	return c != nil && c.Version <= index && !held[name] && s.moveAt(name, node) == nil
+}
+
+func (s *State) reportVolumes(c *ReportVolumes) Result {
+	n := s.nodes[c.Node]
+	if n == nil {
+		return Result{Err: &NotFoundError{"node", c.Node}}
+	}
+	if !s.tracksVolumes() {
+		return Result{Err: failf(ErrLevel, "reports of volumes need all managers at feature level %d", levelVolumes)}
+	}
+	held := s.heldOn(n.ID)
+	for _, name := range c.Gone {
+		if s.isGone(n.ID, c.Index, name, held) {
+			s.volumes.drop(s.volumes.byName[name], n.ID)
+		}
+	}
+	for _, f := range c.Found {
+		known := s.volumes.copyOn(f.Name, n.ID) != nil
+		if !s.isNews(n.ID, c.Index, f, held) || !known && len(s.volumes.byNode[n.ID]) >= MaxNodeVolumes {
+			continue
+		}
+		vol, here := s.volumes.ensure(f.Name, n.ID, s.index)
+		if here.Mounted = f.Mounted; !held[f.Name] {
+			here.Empty = f.Empty
+		}
+		if !known && here.hasData() {
+			s.inherit(vol, n)
+		}
+	}
+	for _, step := range c.Steps {
+		s.takeStep(n.ID, step, c.Now)
+	}
+	return Result{}
+}
+
+// inherit gives a node that has joined again, under a new ID, the homes that it had under its old one.
+func (s *State) inherit(vol *volume, n *node) {
+	for _, id := range slices.Sorted(maps.Keys(vol.copies)) {
+		old := s.nodes[id]
+		if id != n.ID && (old == nil || old.Status == spec.NodeDown) && strings.EqualFold(s.copyNode(vol.copies[id]), n.Name) {
+			was := *vol.copies[id]
+			s.volumes.transfer(vol.name, id, n.ID, s.index)
+			vol.copies[n.ID].Used, vol.copies[n.ID].LeftBy = was.Used, was.LeftBy
+		}
+	}
+}

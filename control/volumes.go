@@ -1,0 +1,189 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// syncWait is how long SyncVolumes waits for a change. It is also how often a move's progress arrives.
+const syncWait = 500 * time.Millisecond
+
+// moveProgress has how many bytes the targets of active moves have copied. It isn't in the log.
+type moveProgress struct {
+	mu sync.Mutex
+	of map[string]*shoalv1.SyncVolumesRequest_Step // by the move's ID
+}
+
+// note keeps the steps of the moves that a node is the target of, and forgets those of moves that have ended.
+func (p *moveProgress) note(moves []spec.VolumeMove, node string, steps []*shoalv1.SyncVolumesRequest_Step) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.of == nil {
+		p.of = map[string]*shoalv1.SyncVolumesRequest_Step{}
+	}
+	target := map[string]string{}
+	for _, m := range moves {
+		target[m.ID] = m.To
+	}
+	maps.DeleteFunc(p.of, func(id string, _ *shoalv1.SyncVolumesRequest_Step) bool { return target[id] == "" })
+	for _, step := range steps {
+		if target[step.GetMove()] == node {
+			p.of[step.Move] = &shoalv1.SyncVolumesRequest_Step{CopiedBytes: max(step.CopiedBytes, 0), TotalBytes: max(step.TotalBytes, 0)}
+		}
+	}
+}
+
+func (p *moveProgress) bytes(id string) (copied, total int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.of[id].GetCopiedBytes(), p.of[id].GetTotalBytes()
+}
+
+func (s *service) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMove {
+	name := func(id string) string {
+		if n, ok := st.NodeByID(id); ok {
+			return n.Name
+		}
+		return id
+	}
+	out := &shoalv1.VolumeMove{Id: m.ID, Volumes: m.Volumes, From: m.From, To: m.To, FromName: name(m.From), ToName: name(m.To),
+		Phase: m.Phase, Drain: m.Drain, Leftover: m.Leftover, Message: m.Message, ChangedMs: m.Changed}
+	out.CopiedBytes, out.TotalBytes = s.m.moving.bytes(m.ID)
+	return out
+}
+
+// ListVolumes tells where the volumes are, what is being moved, and what needs attention.
+func (s *service) ListVolumes(_ context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
+	resp := &shoalv1.ListVolumesResponse{}
+	err := s.read(func(st *state.State) error {
+		resp.Tracked = st.VolumesIndex("") > 0
+		if req.Msg.Copies {
+			for _, c := range st.VolumeCopies() {
+				resp.Copies = append(resp.Copies, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName,
+					Empty: c.Empty, Mounted: c.Mounted, Writers: c.Writers})
+			}
+		}
+		for _, m := range st.Moves() {
+			resp.Moves = append(resp.Moves, s.moveInfo(st, m))
+		}
+		for _, w := range st.VolumeWarnings() {
+			resp.Warnings = append(resp.Warnings, &shoalv1.VolumeWarning{Kind: w.Kind, Volume: w.Volume, Service: w.Service,
+				Node: w.Node, Message: w.Message, Hint: w.Hint})
+		}
+		if req.Msg.Drain == "" {
+			return nil
+		}
+		drained, err := st.DrainOf(req.Msg.Drain)
+		for _, d := range drained {
+			resp.Drained = append(resp.Drained, &shoalv1.ListVolumesResponse_Drained{Task: d.Task, Service: d.Service,
+				Volume: d.Volume, Outcome: d.Outcome, Message: d.Message})
+		}
+		return err
+	})
+	return connect.NewResponse(resp), err
+}
+
+// MoveVolume begins or cancels the move of a volume.
+func (s *service) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
+	r := req.Msg
+	if err := spec.ValidateVolumeName(r.Name); err != nil {
+		return nil, invalid(err)
+	}
+	if r.Cancel != (r.To == "") {
+		return nil, invalid(errors.New("move of a volume: either name the node to move it to, or cancel the move"))
+	}
+	res, err := s.m.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: requestID(r.Id, req.Header()),
+		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, Now: time.Now().UnixMilli()}})
+	if err != nil {
+		return nil, err
+	}
+	resp := &shoalv1.MoveVolumeResponse{}
+	s.m.fsm.read(func(st *state.State) { resp.Move = s.moveInfo(st, *res.Move) })
+	return connect.NewResponse(resp), nil
+}
+
+// SyncVolumes takes a node's list of volumes and the steps of its moves, and returns the moves that it has a part in.
+func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error) {
+	r := req.Msg
+	if err := s.reportVolumes(ctx, r); err != nil {
+		return nil, err
+	}
+	limit := time.NewTimer(syncWait)
+	defer limit.Stop()
+	for wait := r.Wait; ; {
+		changed := s.m.fsm.next()
+		resp := &shoalv1.SyncVolumesResponse{}
+		err := s.read(func(st *state.State) error {
+			resp.Index, resp.Changed = st.Index(), st.VolumesIndex(r.Node)
+			if wait = wait && resp.Changed <= r.Index; wait {
+				return nil
+			}
+			for _, m := range st.Moves() {
+				if m.Leftover == r.Node || m.Active() && (m.From == r.Node || m.To == r.Node) {
+					resp.Moves = append(resp.Moves, s.moveInfo(st, m))
+				}
+			}
+			return nil
+		})
+		if err != nil || !wait {
+			return connect.NewResponse(resp), err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-limit.C:
+			wait = false
+		case <-changed:
+		}
+	}
+}
+
+// reportVolumes proposes what is new in a node's request.
+func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
+	if len(r.Volumes) > state.MaxNodeVolumes || len(r.Steps) > state.MaxNodeVolumes {
+		return invalid(fmt.Errorf("a node may report %d volumes at most", state.MaxNodeVolumes))
+	}
+	cmd := &state.ReportVolumes{Node: r.Node, Index: r.Index, Now: time.Now().UnixMilli()}
+	err := s.read(func(st *state.State) error {
+		if st.RoleOf(r.Node) == "" {
+			return &state.NotFoundError{Kind: "node", Ref: r.Node}
+		}
+		if st.VolumesIndex(r.Node) == 0 {
+			return nil
+		}
+		if r.Listed {
+			var list []state.FoundVolume
+			for _, v := range r.Volumes {
+				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted()})
+			}
+			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)
+		}
+		s.m.moving.note(st.Moves(), r.Node, r.Steps)
+		for _, w := range r.Steps {
+			step := state.MoveStep{Move: w.GetMove(), Result: w.GetResult(), Message: cut(w.GetMessage(), maxSaid)}
+			if st.ExpectsStep(r.Node, step) && !slices.ContainsFunc(cmd.Steps, func(o state.MoveStep) bool { return o.Move == step.Move }) {
+				cmd.Steps = append(cmd.Steps, step)
+			}
+		}
+		return nil
+	})
+	if err != nil || len(cmd.Found)+len(cmd.Gone)+len(cmd.Steps) == 0 {
+		return err
+	}
+	if err := s.m.spend(ctx, r.Node); err != nil {
+		return err
+	}
+	_, err = s.m.Propose(ctx, state.Command{ReportVolumes: cmd})
+	return err
+}
