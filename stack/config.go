@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 )
 
 // Config is the file as it is understood: merged, in its long forms, with absolute paths and,
@@ -13,21 +13,6 @@ func (f *File) Config() ([]byte, error) {
 	model := f.model
 	if f.Project != nil {
 		model, _ = escaped(f.model).(map[string]any)
-		services, _ := model["services"].(map[string]any)
-		for name, s := range f.Project.Services {
-			service, ok := services[name].(map[string]any)
-			if !ok {
-				continue
-			}
-			vars, err := f.variables(s)
-			if err != nil {
-				return nil, err
-			}
-			delete(service, "env_file")
-			if len(vars) > 0 {
-				service["environment"] = escaped(vars)
-			}
-		}
 	}
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)
@@ -43,12 +28,6 @@ func escaped(v any) any {
 	switch v := v.(type) {
 	case string:
 		return strings.ReplaceAll(v, "$", "$$")
-	case []string:
-		out := make([]any, 0, len(v))
-		for _, e := range v {
-			out = append(out, escaped(e))
-		}
-		return out
 	case []any:
 		out := make([]any, 0, len(v))
 		for _, e := range v {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/shoalnet/shoal/stack/internal/reader"
 )
 
 // Conditions of a [Dependency].
@@ -25,32 +27,35 @@ type Dependency struct {
 
 // dependencies returns the depends_on of all services, without cycles and unknown services.
 // 'docker stack' accepts any list of names, so a wrong entry of a list is dropped with a warning.
-// A wrong entry with a condition of its own is an error.
-func (f *File) dependencies(stack string) (map[string][]Dependency, error) {
-	var out map[string][]Dependency
-	done := map[string]bool{}
+// A wrong entry in the long form is an error.
+func (f *File) dependencies() (map[string][]Dependency, error) {
+	out := map[string][]Dependency{}
+	done, open := map[string]bool{}, map[string]bool{}
 	var visit func(path []string) error
 	visit = func(path []string) error {
 		name := path[len(path)-1]
 		if done[name] {
 			return nil
 		}
+		open[name] = true
+		_, short := reader.Get(f.model, "services", name, "depends_on").([]any)
 		on := f.Project.Services[name].DependsOn
 		for _, other := range slices.Sorted(maps.Keys(on)) {
 			d, problem := on[other], ""
 			_, defined := f.Project.Services[other]
+			_, skipped := f.Project.DisabledServices[other]
 			switch {
-			case !defined && !d.Required:
-				continue
+			case skipped:
+				problem = "$COMPOSE_PROFILES has none of its profiles"
 			case !defined:
 				problem = "the stack has no service " + other
-			case slices.Contains(path, other):
-				problem = "it closes the cycle " + strings.Join(path[slices.Index(path, other):], " -> ") + " -> " + other
+			case open[other]:
+				problem = "it closes the cycle " + cycle(path[slices.Index(path, other):])
 			}
-			place := f.sources.place("services", name, "depends_on", other)
+			place := f.sources.Place("services", name, "depends_on", other)
 			switch {
 			case problem == "":
-			case d.Condition == ConditionStarted:
+			case short || skipped || !defined && !d.Required:
 				f.warn("%s: service %s: depends_on %s is ignored: %s", place, name, other, problem)
 				continue
 			default:
@@ -59,13 +64,9 @@ func (f *File) dependencies(stack string) (map[string][]Dependency, error) {
 			if err := visit(append(path, other)); err != nil {
 				return err
 			}
-			if out == nil {
-				out = map[string][]Dependency{}
-			}
-			full := scoped(stack, name, "", false)
-			out[full] = append(out[full], Dependency{scoped(stack, other, "", false), d.Condition, !d.Required})
+			out[name] = append(out[name], Dependency{other, d.Condition, !d.Required})
 		}
-		done[name] = true
+		done[name], open[name] = true, false
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Project.Services)) {
@@ -74,4 +75,30 @@ func (f *File) dependencies(stack string) (map[string][]Dependency, error) {
 		}
 	}
 	return out, nil
+}
+
+// cycle returns a cycle of services as text, and shortens a long one.
+func cycle(path []string) string {
+	const most = 10
+	text := strings.Join(path[:min(len(path), most)], " -> ")
+	if len(path) > most {
+		text += " -> …"
+	}
+	return text + " -> " + path[0]
+}
+
+// scopedDependencies returns the dependencies with the names that the services have in the cluster.
+func (f *File) scopedDependencies(stack string) map[string][]Dependency {
+	if len(f.dependsOn) == 0 {
+		return nil
+	}
+	out := map[string][]Dependency{}
+	for name, on := range f.dependsOn {
+		full := scoped(stack, name, "", false)
+		for _, d := range on {
+			d.Service = scoped(stack, d.Service, "", false)
+			out[full] = append(out[full], d)
+		}
+	}
+	return out
 }

@@ -193,22 +193,7 @@ func TestAsDocker(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := posted{Networks: objects.Networks}
-			for _, b := range objects.Blobs {
-				a := swarm.Annotations{Name: b.Name, Labels: b.Labels}
-				var driver *swarm.Driver
-				if b.Template != "" {
-					driver = &swarm.Driver{Name: b.Template}
-				}
-				if b.Kind == "secret" {
-					got.Secrets = append(got.Secrets, swarm.SecretSpec{Annotations: a, Data: b.Data, Templating: driver})
-				} else {
-					got.Configs = append(got.Configs, swarm.ConfigSpec{Annotations: a, Data: b.Data, Templating: driver})
-				}
-			}
-			for _, s := range objects.Services {
-				got.Services = append(got.Services, s.Spec)
-			}
+			got := postedOf(objects)
 			got.sort()
 			if g, w := inShoal(t, got), inShoal(t, want); g != w {
 				gl, wl := strings.Split(g, "\n"), strings.Split(w, "\n")
@@ -221,6 +206,27 @@ func TestAsDocker(t *testing.T) {
 			}
 		})
 	}
+}
+
+// postedOf returns what Docker's command would post for objects.
+func postedOf(objects *Objects) posted {
+	got := posted{Networks: objects.Networks}
+	for _, b := range objects.Blobs {
+		a := swarm.Annotations{Name: b.Name, Labels: b.Labels}
+		var driver *swarm.Driver
+		if b.Template != "" {
+			driver = &swarm.Driver{Name: b.Template}
+		}
+		if b.Kind == "secret" {
+			got.Secrets = append(got.Secrets, swarm.SecretSpec{Annotations: a, Data: b.Data, Templating: driver})
+		} else {
+			got.Configs = append(got.Configs, swarm.ConfigSpec{Annotations: a, Data: b.Data, Templating: driver})
+		}
+	}
+	for _, s := range objects.Services {
+		got.Services = append(got.Services, s.Spec)
+	}
+	return got
 }
 
 // inShoal is what is asked for in Shoal's words, as text. IDs are the managers' matter.

@@ -16,6 +16,9 @@ func written(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -197,9 +200,9 @@ func TestVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	web := f.Project.Services["web"]
-	vars, err := f.variables(web)
-	if err != nil || web.Image != "nginx:7" || strings.Join(vars, " ") != "A=user B=b C= D=$TAG E=set" {
-		t.Errorf("%v: %s, %q", err, web.Image, vars)
+	vars := variables(web)
+	if web.Image != "nginx:7" || strings.Join(vars, " ") != "A=user B=b C= D=$TAG E=set" {
+		t.Errorf("%s, %q", web.Image, vars)
 	}
 	if len(f.Warnings) != 1 || f.Warnings[0] != "not set, so empty: NONE" {
 		t.Errorf("warnings: %q", f.Warnings)
@@ -208,8 +211,8 @@ func TestVariables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if vars, err := f.variables(f.Project.Services["web"]); err != nil || vars[0] != "A=more" || len(f.Project.Services) != 2 {
-		t.Errorf("%v: %q, services %v", err, vars, f.Project.ServiceNames())
+	if vars := variables(f.Project.Services["web"]); vars[0] != "A=more" || len(f.Project.Services) != 2 {
+		t.Errorf("%q, services %v", vars, f.Project.ServiceNames())
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/stack/internal/reader"
 )
 
 // Labels that 'docker stack' gives what it makes.
@@ -88,6 +88,9 @@ func (f *File) Objects(stack string) (*Objects, error) {
 	if err := spec.ValidateName("stack", stack); err != nil {
 		return nil, err
 	}
+	if f.Project == nil {
+		return nil, errors.New("the files were read without their variables: read them again to deploy them")
+	}
 	out := &Objects{Stack: stack}
 	if err := f.networks(out); err != nil {
 		return nil, err
@@ -99,7 +102,7 @@ func (f *File) Objects(stack string) (*Objects, error) {
 		return nil, err
 	}
 	if len(f.Project.Services) == 0 && len(f.Project.DisabledServices) == 0 {
-		return nil, fmt.Errorf("%s: there is no service in it", f.sources.place())
+		return nil, fmt.Errorf("%s: there is no service in it", f.sources.Place())
 	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(f.Project.Services)) {
@@ -110,21 +113,25 @@ func (f *File) Objects(stack string) (*Objects, error) {
 		}
 		out.Services = append(out.Services, s)
 	}
-	var err error
-	out.DependsOn, err = f.dependencies(stack)
-	return out, errors.Join(append(errs, err)...)
+	out.DependsOn = f.scopedDependencies(stack)
+	return out, errors.Join(errs...)
 }
 
 // An at is an error about a key of a service.
 type at struct {
-	key string
-	err error
+	key  string
+	item string // a part of the text of an item, if the key has a list
+	err  error
 }
 
 func (e *at) Error() string { return e.err.Error() }
 func (e *at) Unwrap() error { return e.err }
 
-func wrong(key, format string, args ...any) error { return &at{key, fmt.Errorf(format, args...)} }
+func wrong(key, format string, args ...any) error { return wrongItem(key, "", format, args...) }
+
+func wrongItem(key, item, format string, args ...any) error {
+	return &at{key, item, fmt.Errorf(format, args...)}
+}
 
 // scoped is the name that something of a stack has in the cluster.
 func scoped(stack, key, name string, external bool) string {
@@ -167,7 +174,7 @@ func (f *File) networks(out *Objects) error {
 		}
 		name := scoped(out.Stack, key, n.Name, bool(n.External))
 		if n.External {
-			out.Needs = append(out.Needs, Need{"network", name, f.sources.place("networks", key)})
+			out.Needs = append(out.Needs, Need{"network", name, f.sources.Place("networks", key)})
 			continue
 		}
 		req := network.CreateRequest{Name: name, Driver: cmp.Or(n.Driver, spec.DriverOverlay), Internal: n.Internal, Attachable: n.Attachable, Options: n.DriverOpts, Labels: stackLabels(out.Stack, n.Labels)}
@@ -181,16 +188,16 @@ func (f *File) networks(out *Objects) error {
 			c := network.IPAMConfig{}
 			var err error
 			if c.Subnet, err = netip.ParsePrefix(p.Subnet); err != nil {
-				return fmt.Errorf("%s: subnet %q: write an address and a length, like 10.1.0.0/24", f.sources.place("networks", key, "ipam", "config"), p.Subnet)
+				return fmt.Errorf("%s: subnet %q: write an address and a length, like 10.1.0.0/24", f.sources.Place("networks", key, "ipam", "config"), p.Subnet)
 			}
 			if p.Gateway != "" {
 				if c.Gateway, err = netip.ParseAddr(p.Gateway); err != nil {
-					return fmt.Errorf("%s: gateway %q is not an IP address", f.sources.place("networks", key, "ipam", "config"), p.Gateway)
+					return fmt.Errorf("%s: gateway %q is not an IP address", f.sources.Place("networks", key, "ipam", "config"), p.Gateway)
 				}
 			}
 			if p.IPRange != "" {
 				if c.IPRange, err = netip.ParsePrefix(p.IPRange); err != nil {
-					return fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25", f.sources.place("networks", key, "ipam", "config"), p.IPRange)
+					return fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25", f.sources.Place("networks", key, "ipam", "config"), p.IPRange)
 				}
 			}
 			req.IPAM.Config = append(req.IPAM.Config, c)
@@ -214,11 +221,14 @@ func (f *File) usedAt(kind, key string) string {
 			uses = slices.ContainsFunc(s.Configs, func(r types.ServiceConfigObjConfig) bool { return r.Source == key })
 		}
 		if uses {
-			return f.sources.place("services", name, kind)
+			return f.sources.Place("services", name, kind)
 		}
 	}
-	return f.sources.place(kind, key)
+	return f.sources.Place(kind, key)
 }
+
+// maxData is how many bytes the secrets of a stack may have, and also its configs.
+const maxData = 64 << 20
 
 // blobs reads the data of all secrets or configs.
 func (f *File) blobs(out *Objects, kind spec.BlobKind, defined any) error {
@@ -233,10 +243,10 @@ func (f *File) blobs(out *Objects, kind spec.BlobKind, defined any) error {
 			objects[k] = types.FileObjectConfig(v)
 		}
 	}
-	section := string(kind) + "s"
+	section, total := string(kind)+"s", 0
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
 		o := objects[key]
-		place, name := f.sources.place(section, key), scoped(out.Stack, key, o.Name, bool(o.External))
+		place, name := f.sources.Place(section, key), scoped(out.Stack, key, o.Name, bool(o.External))
 		if o.External {
 			out.Needs = append(out.Needs, Need{string(kind), name, place})
 			continue
@@ -244,17 +254,17 @@ func (f *File) blobs(out *Objects, kind spec.BlobKind, defined any) error {
 		b := Blob{Kind: kind, Name: name, Labels: stackLabels(out.Stack, o.Labels), Template: o.TemplateDriver}
 		switch {
 		case o.Driver != "":
-			return fmt.Errorf("%s: %s driver %s is not supported: use 'file:'", f.sources.place(section, key, "driver"), kind, o.Driver)
+			return fmt.Errorf("%s: %s driver %s is not supported: use 'file:'", f.sources.Place(section, key, "driver"), kind, o.Driver)
 		case o.TemplateDriver != "" && o.TemplateDriver != spec.TemplatingGo:
-			return fmt.Errorf("%s: template driver %s is not supported: use %s", f.sources.place(section, key, "template_driver"), o.TemplateDriver, spec.TemplatingGo)
+			return fmt.Errorf("%s: template driver %s is not supported: use %s", f.sources.Place(section, key, "template_driver"), o.TemplateDriver, spec.TemplatingGo)
 		case o.File != "":
-			data, err := os.ReadFile(o.File)
+			data, err := reader.ReadFile(o.File)
 			if err != nil {
 				return fmt.Errorf("%s: %s %s: %w", place, kind, key, err)
 			}
 			b.Data = data
 		case o.Environment != "":
-			v, ok := f.env[o.Environment]
+			v, ok := f.Project.Environment[o.Environment]
 			if !ok {
 				return fmt.Errorf("%s: %s %s: $%s is not set", place, kind, key, o.Environment)
 			}
@@ -263,6 +273,10 @@ func (f *File) blobs(out *Objects, kind spec.BlobKind, defined any) error {
 			b.Data = []byte(o.Content)
 		default:
 			return fmt.Errorf("%s: %s %s has no content: name its file with 'file:', or write 'external: true'", place, kind, key)
+		}
+		if total += len(b.Data); total > maxData {
+			return fmt.Errorf("%s: the %s have more than %d MiB together: put large data into an image or a volume",
+				place, section, maxData>>20)
 		}
 		out.Blobs = append(out.Blobs, b)
 	}

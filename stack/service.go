@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -16,14 +15,13 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
-	"github.com/docker/cli/pkg/kvfile"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/shoalnet/shoal/internal/textfile"
 	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/stack/internal/reader"
 )
 
 // service is a service in the words in which 'docker stack' posts it: in the same order, and
@@ -33,9 +31,9 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		path := []string{"services", s.Name}
 		var a *at
 		if errors.As(err, &a) {
-			path = append(path, strings.Split(a.key, ".")...)
+			path = append(append(path, strings.Split(a.key, ".")...), a.item)
 		}
-		return fmt.Errorf("%s: service %s: %w", f.sources.place(path...), s.Name, err)
+		return fmt.Errorf("%s: service %s: %w", f.sources.Place(path...), s.Name, err)
 	}
 	if s.Image == "" {
 		if s.Build != nil {
@@ -54,7 +52,8 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	out.Spec = swarm.ServiceSpec{Annotations: swarm.Annotations{Name: stack + "_" + s.Name, Labels: stackLabels(stack, d.Labels)}}
 	out.Spec.Labels[LabelImage] = s.Image
 	t := &out.Spec.TaskTemplate
-	t.ContainerSpec = c
+	t.ContainerSpec, t.Networks = c, f.attachments(stack, s)
+	c.Env, c.Hosts = variables(s), f.hosts(s)
 	if s.Logging != nil {
 		t.LogDriver = &swarm.Driver{Name: s.Logging.Driver, Options: s.Logging.Options}
 	}
@@ -66,11 +65,8 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	own := ownFields{devices: s.Devices, privileged: s.Privileged, shm: int64(s.ShmSize)}
 	for _, step := range []func() error{
 		func() (err error) { out.Spec.Mode, err = mode(d, s.Scale); return err },
-		func() (err error) { t.Resources, err = resources(d.Resources); return err },
+		func() (err error) { t.Resources, err = f.resources(s.Name, d.Resources); return err },
 		func() (err error) { t.RestartPolicy, err = restart(s.Restart, d.RestartPolicy); return err },
-		func() (err error) { t.Networks, err = f.attachments(stack, s); return err },
-		func() (err error) { c.Env, err = f.variables(s); return err },
-		func() (err error) { c.Hosts, err = f.hosts(s); return err },
 		func() (err error) { c.DNSConfig, err = resolvers(s); return err },
 		func() (err error) { c.Healthcheck, err = health(s.HealthCheck); return err },
 		func() (err error) { c.Mounts, err = f.mounts(stack, s); return err },
@@ -96,7 +92,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		}
 		c.Ulimits = append(c.Ulimits, &container.Ulimit{Name: name, Soft: soft, Hard: hard})
 	}
-	out.Own, out.Place = own.set, f.sources.place("services", s.Name)
+	out.Own, out.Place = own.set, f.sources.Place("services", s.Name)
 	return out, nil
 }
 
@@ -181,14 +177,15 @@ func policy(u *types.UpdateConfig) *swarm.UpdateConfig {
 	return out
 }
 
-func resources(r types.Resources) (*swarm.ResourceRequirements, error) {
+func (f *File) resources(service string, r types.Resources) (*swarm.ResourceRequirements, error) {
 	out := &swarm.ResourceRequirements{}
-	nano := func(c types.NanoCPUs) int64 { // of the decimal number that was written
-		v, _ := strconv.ParseFloat(strconv.FormatFloat(float64(c), 'g', -1, 32), 64)
+	nano := func(key string) int64 { // of the number that was written: the type of Compose has too few digits
+		text, _ := reader.Get(f.model, "services", service, "deploy", "resources", key, "cpus").(string)
+		v, _ := strconv.ParseFloat(text, 64)
 		return int64(math.Round(v * 1e9))
 	}
 	if l := r.Limits; l != nil {
-		out.Limits = &swarm.Limit{NanoCPUs: nano(l.NanoCPUs), MemoryBytes: int64(l.MemoryBytes), Pids: l.Pids}
+		out.Limits = &swarm.Limit{NanoCPUs: nano("limits"), MemoryBytes: int64(l.MemoryBytes), Pids: l.Pids}
 	}
 	if v := r.Reservations; v != nil {
 		if len(v.GenericResources) > 0 {
@@ -197,7 +194,7 @@ func resources(r types.Resources) (*swarm.ResourceRequirements, error) {
 		if len(v.Devices) > 0 {
 			return nil, wrong("deploy.resources.reservations.devices", "reserving devices is not supported: use devices, and placement constraints for the nodes that have them")
 		}
-		out.Reservations = &swarm.Resources{NanoCPUs: nano(v.NanoCPUs), MemoryBytes: int64(v.MemoryBytes)}
+		out.Reservations = &swarm.Resources{NanoCPUs: nano("reservations"), MemoryBytes: int64(v.MemoryBytes)}
 	}
 	return out, nil
 }
@@ -232,7 +229,7 @@ func restart(single string, r *types.RestartPolicy) (*swarm.RestartPolicy, error
 	return out, nil
 }
 
-func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.NetworkAttachmentConfig, err error) {
+func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.NetworkAttachmentConfig) {
 	on := s.Networks
 	if len(on) == 0 {
 		on = map[string]*types.ServiceNetworkConfig{defaultNetwork: nil}
@@ -241,9 +238,6 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 		of := f.Project.Networks[key]
 		a := swarm.NetworkAttachmentConfig{Target: scoped(stack, key, of.Name, bool(of.External))}
 		if n != nil {
-			if n.Ipv4Address != "" || n.Ipv6Address != "" {
-				f.warn("%s: addresses of single tasks are ignored: other services use the name %s", f.sources.place("services", s.Name, "networks", key), s.Name)
-			}
 			a.Aliases, a.DriverOpts = slices.Clone(n.Aliases), n.DriverOpts
 		}
 		if known(a.Target) {
@@ -252,47 +246,12 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 		out = append(out, a)
 	}
 	slices.SortFunc(out, func(a, b swarm.NetworkAttachmentConfig) int { return cmp.Compare(a.Target, b.Target) })
-	return out, nil
+	return out
 }
 
-// variables are those of env_file, read as 'docker stack' does, and above them environment.
-// Where a value is missing, the user's own variable is taken.
-func (f *File) variables(s types.ServiceConfig) ([]string, error) {
-	vars := map[string]*string{}
-	set := func(k string, v *string) {
-		if theirs, ok := f.own[k]; ok && (v == nil || *v == "") {
-			v = &theirs
-		} else if theirs, ok := f.env[k]; ok && v == nil {
-			v = &theirs
-		}
-		vars[k] = v
-	}
-	for _, e := range s.EnvFiles {
-		b, err := os.ReadFile(e.Path)
-		if errors.Is(err, os.ErrNotExist) && !bool(e.Required) {
-			continue
-		}
-		if err != nil {
-			return nil, wrong("env_file", "%w", err)
-		}
-		text, err := textfile.Decode(e.Path, b)
-		if err != nil {
-			return nil, wrong("env_file", "%w", err)
-		}
-		lines, err := kvfile.ParseFromReader(bytes.NewReader([]byte(text)), func(k string) (string, bool) { v, ok := f.env[k]; return v, ok })
-		if err != nil {
-			return nil, wrong("env_file", "%s: %w", e.Path, err)
-		}
-		for _, l := range lines {
-			k, v, _ := strings.Cut(l, "=")
-			set(k, &v)
-		}
-	}
+// variables returns a service's environment, sorted.
+func variables(s types.ServiceConfig) (out []string) {
 	for k, v := range s.Environment {
-		set(k, v)
-	}
-	var out []string
-	for k, v := range vars {
 		if v == nil {
 			out = append(out, k)
 		} else {
@@ -300,45 +259,17 @@ func (f *File) variables(s types.ServiceConfig) ([]string, error) {
 		}
 	}
 	slices.Sort(out)
-	return out, nil
+	return out
 }
 
-// hosts are in the order of the file, which the loader's own type has lost.
-func (f *File) hosts(s types.ServiceConfig) (out []string, err error) {
-	services, _ := f.model["services"].(map[string]any)
-	service, _ := services[s.Name].(map[string]any)
-	add := func(name, addr string) {
-		addr = strings.TrimSuffix(strings.TrimPrefix(addr, "["), "]")
+// hosts returns the extra hosts in the order of the file, which the type of Compose has lost.
+func (f *File) hosts(s types.ServiceConfig) (out []string) {
+	list, _ := reader.Get(f.model, "services", s.Name, "extra_hosts").([]any)
+	for _, h := range list {
+		name, addr, _ := strings.Cut(fmt.Sprint(h), ":")
 		out = append(out, addr+" "+name)
 	}
-	switch hosts := service["extra_hosts"].(type) {
-	case nil:
-	case []any:
-		for _, h := range hosts {
-			text := fmt.Sprint(h)
-			i := strings.IndexAny(text, "=")
-			if i < 0 {
-				i = strings.Index(text, ":")
-			}
-			if i < 0 {
-				return nil, wrong("extra_hosts", "%q: write NAME:ADDRESS", text)
-			}
-			add(text[:i], text[i+1:])
-		}
-	case map[string]any:
-		for _, name := range slices.Sorted(maps.Keys(hosts)) {
-			if list, ok := hosts[name].([]any); ok {
-				for _, a := range list {
-					add(name, fmt.Sprint(a))
-				}
-				continue
-			}
-			add(name, fmt.Sprint(hosts[name]))
-		}
-	default:
-		return nil, wrong("extra_hosts", "want a list of NAME:ADDRESS")
-	}
-	return out, nil
+	return out
 }
 
 func resolvers(s types.ServiceConfig) (*swarm.DNSConfig, error) {
@@ -380,8 +311,7 @@ func health(h *types.HealthCheckConfig) (*container.HealthConfig, error) {
 }
 
 func (f *File) mounts(stack string, s types.ServiceConfig) (out []mount.Mount, err error) {
-	for i, v := range s.Volumes {
-		key := "volumes." + strconv.Itoa(i)
+	for _, v := range s.Volumes {
 		m := mount.Mount{Type: mount.Type(cmp.Or(v.Type, "volume")), Source: v.Source, Target: v.Target, ReadOnly: v.ReadOnly, Consistency: mount.Consistency(v.Consistency)}
 		switch m.Type {
 		case mount.TypeVolume:
@@ -390,7 +320,7 @@ func (f *File) mounts(stack string, s types.ServiceConfig) (out []mount.Mount, e
 			}
 			of, defined := f.Project.Volumes[v.Source]
 			if !defined {
-				return nil, wrong(key, "volume %s is not defined: add it under the top-level volumes, or begin a path with ./ or /", v.Source)
+				return nil, wrongItem("volumes", v.Target, "volume %s is not defined: add it under the top-level volumes, or begin a path with ./ or /", v.Source)
 			}
 			m.Source, m.VolumeOptions = scoped(stack, v.Source, of.Name, bool(of.External)), &mount.VolumeOptions{}
 			if v.Volume != nil {
@@ -404,9 +334,6 @@ func (f *File) mounts(stack string, s types.ServiceConfig) (out []mount.Mount, e
 				m.VolumeOptions.DriverConfig = &mount.Driver{Name: of.Driver, Options: of.DriverOpts}
 			}
 		case mount.TypeBind:
-			if v.Source == "" {
-				return nil, wrong(key, "a bind needs a source")
-			}
 			if v.Bind != nil && v.Bind.Propagation != "" {
 				m.BindOptions = &mount.BindOptions{Propagation: mount.Propagation(v.Bind.Propagation)}
 			}
@@ -415,7 +342,7 @@ func (f *File) mounts(stack string, s types.ServiceConfig) (out []mount.Mount, e
 				m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size), Mode: os.FileMode(v.Tmpfs.Mode)}
 			}
 		default:
-			return nil, wrong(key, "mounts of type %s are not supported: use bind, volume or tmpfs", m.Type)
+			return nil, wrongItem("volumes", v.Target, "mounts of type %s are not supported: use bind, volume or tmpfs", m.Type)
 		}
 		out = append(out, m)
 	}
@@ -424,20 +351,19 @@ func (f *File) mounts(stack string, s types.ServiceConfig) (out []mount.Mount, e
 
 func endpoint(mode string, ports []types.ServicePortConfig) (*swarm.EndpointSpec, map[swarm.PortConfig]netip.Addr, error) {
 	out, addrs := &swarm.EndpointSpec{Mode: swarm.ResolutionMode(strings.ToLower(mode))}, map[swarm.PortConfig]netip.Addr{}
-	for i, p := range ports {
-		key := "ports." + strconv.Itoa(i)
+	for _, p := range ports {
 		c := swarm.PortConfig{Protocol: network.IPProtocol(strings.ToLower(p.Protocol)), TargetPort: p.Target, PublishMode: swarm.PortConfigPublishMode(p.Mode)}
 		if p.Published != "" {
 			n, err := strconv.ParseUint(p.Published, 10, 16)
 			if err != nil {
-				return nil, nil, wrong(key, "published port %q: use a number up to 65535", p.Published)
+				return nil, nil, wrongItem("ports", p.Published, "published port %q: use a number up to 65535", p.Published)
 			}
 			c.PublishedPort = uint32(n)
 		}
 		if p.HostIP != "" {
 			a, err := spec.ParseAddr(p.HostIP)
 			if err != nil {
-				return nil, nil, wrong(key, "%q is no address", p.HostIP)
+				return nil, nil, wrongItem("ports", p.HostIP, "%q is no address", p.HostIP)
 			}
 			if !a.IsUnspecified() {
 				addrs[c] = a
@@ -451,18 +377,18 @@ func endpoint(mode string, ports []types.ServicePortConfig) (*swarm.EndpointSpec
 
 // refs are the secrets and configs that a service has.
 func (f *File) refs(stack string, s types.ServiceConfig, c *swarm.ContainerSpec) error {
-	for i, r := range s.Secrets {
+	for _, r := range s.Secrets {
 		of, defined := f.Project.Secrets[r.Source]
 		if !defined {
-			return wrong("secrets."+strconv.Itoa(i), "secret %s is not defined: add it under the top-level secrets", r.Source)
+			return wrongItem("secrets", r.Source, "secret %s is not defined: add it under the top-level secrets", r.Source)
 		}
 		t := target(types.FileReferenceConfig(r))
 		c.Secrets = append(c.Secrets, &swarm.SecretReference{File: &t, SecretName: scoped(stack, r.Source, of.Name, bool(of.External))})
 	}
-	for i, r := range s.Configs {
+	for _, r := range s.Configs {
 		of, defined := f.Project.Configs[r.Source]
 		if !defined {
-			return wrong("configs."+strconv.Itoa(i), "config %s is not defined: add it under the top-level configs", r.Source)
+			return wrongItem("configs", r.Source, "config %s is not defined: add it under the top-level configs", r.Source)
 		}
 		t := swarm.ConfigReferenceFileTarget(target(types.FileReferenceConfig(r)))
 		c.Configs = append(c.Configs, &swarm.ConfigReference{File: &t, ConfigName: scoped(stack, r.Source, of.Name, bool(of.External))})
@@ -494,10 +420,10 @@ type ownFields struct {
 }
 
 func (o *ownFields) rest(s types.ServiceConfig) error {
-	for i, t := range s.Tmpfs {
+	for _, t := range s.Tmpfs {
 		m, err := spec.ParseTmpfs(t)
 		if err != nil {
-			return wrong("tmpfs."+strconv.Itoa(i), "%w", err)
+			return wrongItem("tmpfs", t, "%w", err)
 		}
 		o.tmpfs = append(o.tmpfs, m)
 	}
@@ -513,19 +439,23 @@ func (o *ownFields) rest(s types.ServiceConfig) error {
 	return nil
 }
 
+// deviceText returns a device in the form of --device.
+func deviceText(d types.DeviceMapping) string {
+	switch {
+	case d.Permissions != "":
+		return d.Source + ":" + cmp.Or(d.Target, d.Source) + ":" + d.Permissions
+	case d.Target != "":
+		return d.Source + ":" + d.Target
+	}
+	return d.Source
+}
+
 func (o *ownFields) set(s *spec.ServiceSpec) {
 	s.Balance = o.balance
 	c := &s.Task.Container
 	c.Privileged, c.ShmSize, c.Pull, c.Devices = o.privileged, o.shm, o.pull, nil
 	for _, d := range o.devices {
-		text := d.Source
-		if d.Target != "" {
-			text += ":" + d.Target
-		}
-		if d.Permissions != "" {
-			text = d.Source + ":" + cmp.Or(d.Target, d.Source) + ":" + d.Permissions
-		}
-		c.Devices = append(c.Devices, text)
+		c.Devices = append(c.Devices, deviceText(d))
 	}
 	c.Mounts = append(slices.Clip(c.Mounts), o.tmpfs...)
 	s.AllowFrom, s.AllowTo = o.allowFrom, o.allowTo

@@ -27,7 +27,7 @@ var Rules = []Rule{
 	{From: "./control/state", To: "./control", Why: "the state machine is pure: raft calls it, it does not call raft"},
 	{From: "...", To: "./agent", Except: []string{"./cmd/shoal/...", "./agent/...", "./internal/fleet"}, Why: "the agent joins the others; none of them knows it"},
 	{From: "./docker/...", To: "./control/...", Why: "who comes by Docker's API is a user like any other: package client asks the managers"},
-	{From: "./stack", To: "./control/...", Why: "who deploys a stack is a user like any other: package client asks the managers"},
+	{From: "./stack/...", To: "./control/...", Why: "who deploys a stack is a user like any other: package client asks the managers"},
 	{From: "./ui", To: "./control/...", Why: "who looks at the page is a user like any other: package client asks the managers"},
 	{From: "./client", To: "./docker/...", Why: "client is for Shoal's own API; what speaks Docker's uses it"},
 	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./cmd/shoal/..."}, Why: "the data plane joins its planes; none of them knows it"},

@@ -1,0 +1,127 @@
+package reader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/transform"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// bind returns a model in the types of Compose, which have fields for the keys of both formats.
+func (r *reader) bind(model map[string]any, docker bool) (*types.Project, error) {
+	p := &types.Project{Name: projectName, WorkingDir: r.dir, Environment: types.Mapping{}, Extensions: extensions(model),
+		Services: types.Services{}, DisabledServices: types.Services{}}
+	maps.Copy(p.Environment, r.vars.file)
+	maps.Copy(p.Environment, r.vars.shell)
+	for _, section := range sections[1:] {
+		all := mapAt(model, section)
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			if err := bindTo(p, map[string]any{section: map[string]any{name: all[name]}}); err != nil {
+				return nil, fmt.Errorf("%s: %w", r.sources.Place(section, name), err)
+			}
+		}
+	}
+	for name, s := range objects(model, "services") {
+		if err := r.ctx.Err(); err != nil {
+			return nil, err
+		}
+		service, err := r.bindService(name, s, docker)
+		if err != nil {
+			return nil, err
+		}
+		if r.enabled(listOf(s["profiles"])) {
+			p.Services[name] = service
+			continue
+		}
+		p.DisabledServices[name] = service
+		r.warn("%s: skipped service %s: $COMPOSE_PROFILES has none of its profiles",
+			r.sources.Place("services", name, "profiles"), name)
+	}
+	return p, nil
+}
+
+// projectName is the name of every project. Objects get their names from the stack.
+const projectName = "stack"
+
+// bindService returns a service in the types of Compose. A wrong value is dropped with a warning if its key has
+// no effect, or if 'docker stack' ignores the key and accepts the stack.
+func (r *reader) bindService(name string, s map[string]any, docker bool) (types.ServiceConfig, error) {
+	bind := func(s map[string]any) (out types.ServiceConfig, err error) {
+		known, extra := map[string]any{}, map[string]any{}
+		for key, v := range s {
+			if slices.Contains(dockerKeys, key) {
+				known[key] = v
+			} else {
+				extra[key] = clone(v)
+			}
+		}
+		err = guarded(func() error {
+			_, err := transform.Canonical(map[string]any{"services": map[string]any{"_": extra}}, false)
+			return err
+		})
+		maps.Copy(known, extra)
+		err = cmp.Or(err, bindTo(&out, known))
+		return out, err
+	}
+	out, err := bind(s)
+	if err != nil {
+		for _, key := range slices.Sorted(maps.Keys(s)) {
+			_, err := bind(map[string]any{key: s[key]})
+			if err == nil {
+				continue
+			}
+			place := r.sources.Place("services", name, key)
+			if _, noEffect := ignored[key]; !noEffect {
+				if !docker || slices.Contains(dockerKeys, key) {
+					return out, fmt.Errorf("%s: service %s: %w", place, name, err)
+				}
+				r.warn("%s: service %s: %s is ignored: %v", place, name, key, err)
+			}
+			delete(s, key)
+		}
+		if out, err = bind(s); err != nil {
+			return out, fmt.Errorf("%s: service %s: %w", r.sources.Place("services", name), name, err)
+		}
+	}
+	out.Name, out.Extensions = name, extensions(s)
+	if out.Deploy != nil {
+		out.Deploy.Extensions = extensions(mapAt(s, "deploy"))
+	}
+	return out, nil
+}
+
+// bindTo sets the fields of a value of Compose's types.
+func bindTo(target any, model map[string]any) error {
+	err := guarded(func() error { return loader.Transform(model, target) })
+	if err != nil {
+		return fmt.Errorf("%s", strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), decodeFailed)), " "))
+	}
+	return nil
+}
+
+// extensions returns the keys of a mapping that begin with x-.
+func extensions(m map[string]any) types.Extensions {
+	var out types.Extensions
+	for key, v := range m {
+		if strings.HasPrefix(key, "x-") {
+			if out == nil {
+				out = types.Extensions{}
+			}
+			out[key] = v
+		}
+	}
+	return out
+}
+
+// enabled reports whether a service with some profiles is deployed.
+func (r *reader) enabled(profiles []any) bool {
+	text, _ := r.vars.lookup("COMPOSE_PROFILES")
+	chosen := strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ' ' })
+	return len(profiles) == 0 ||
+		slices.ContainsFunc(chosen, func(p string) bool { return p == "*" || slices.Contains(profiles, any(p)) })
+}

@@ -1,0 +1,193 @@
+package reader
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	dockerloader "github.com/docker/cli/cli/compose/loader"
+	dockertypes "github.com/docker/cli/cli/compose/types"
+	"github.com/docker/go-connections/nat"
+)
+
+// longForms rewrites the ports, mounts and paths of a layer in their long forms, by Docker's rules. After that a
+// service means the same in whichever file includes or extends it. Relative paths start at dir.
+func (r *reader) longForms(l *layer, dir string) error {
+	for name, s := range objects(l.model, "services") {
+		for _, f := range []struct {
+			key  string
+			long func(item any) ([]any, error)
+		}{
+			{"ports", longPorts},
+			{"volumes", func(item any) ([]any, error) { return r.longMount(item, dir) }},
+			{"env_file", func(item any) ([]any, error) { return r.longEnvFile(item, dir), nil }},
+			{"label_file", func(item any) ([]any, error) { return []any{r.abs(dir, fmt.Sprint(item))}, nil }},
+		} {
+			if s[f.key] == nil {
+				continue
+			}
+			list := []any{}
+			for _, item := range listOf(s[f.key]) {
+				if r.raw && hasVariable(item) {
+					list = append(list, item)
+					continue
+				}
+				long, err := f.long(item)
+				if err != nil {
+					return fmt.Errorf("%s: service %s: %w", l.place("services", name, f.key, fmt.Sprint(item)), name, err)
+				}
+				list = append(list, long...)
+			}
+			s[f.key] = list
+		}
+	}
+	for _, section := range sections[1:] {
+		for name, o := range objects(l.model, section) {
+			if err := r.longObject(l, name, o, dir); err != nil {
+				return fmt.Errorf("%s: %w", l.place(section, name, "external"), err)
+			}
+		}
+	}
+	return nil
+}
+
+// abs returns a path as an absolute one.
+func (r *reader) abs(dir, path string) string {
+	if home, ok := r.vars.shell["HOME"]; ok && strings.HasPrefix(path, "~") {
+		path = home + path[1:]
+	}
+	if filepath.IsAbs(path) || r.raw && hasVariable(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+// longPorts returns the ports of an item like 8000-8010:80.
+func longPorts(item any) ([]any, error) {
+	if _, ok := item.(map[string]any); ok {
+		return []any{item}, nil
+	}
+	text := fmt.Sprint(item)
+	mappings, err := nat.ParsePortSpec(text)
+	var ports []dockertypes.ServicePortConfig
+	if err == nil {
+		err = dockerloader.Transform([]any{text}, &ports)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("port %q: %w: write it like 8080:80 or 8080:80/udp", text, err)
+	}
+	var out []any
+	for _, p := range ports {
+		port := map[string]any{"mode": p.Mode, "target": int(p.Target), "protocol": p.Protocol}
+		if p.Published != 0 {
+			port["published"] = int(p.Published)
+		}
+		if addr := mappings[0].Binding.HostIP; addr != "" {
+			port["host_ip"] = addr
+		}
+		out = append(out, port)
+	}
+	return out, nil
+}
+
+// longMount returns the mount of an item like ./site:/site:ro.
+func (r *reader) longMount(item any, dir string) ([]any, error) {
+	if text, ok := item.(string); ok {
+		v, err := dockerloader.ParseVolume(text)
+		if err != nil {
+			return nil, fmt.Errorf("volume: %w: write it like data:/data or ./site:/site:ro", err)
+		}
+		if item, err = plain(v); err != nil {
+			return nil, err
+		}
+	}
+	source := textAt(item, "source")
+	switch {
+	case textAt(item, "type") != "bind":
+	case source == "":
+		return nil, fmt.Errorf("the bind at %s has no source: name a path", textAt(item, "target"))
+	case dir != r.dir: // Docker's loader resolves the others
+		mapAt(item)["source"] = r.abs(dir, source)
+	}
+	return []any{item}, nil
+}
+
+// longEnvFile returns an item of env_file as a mapping.
+func (r *reader) longEnvFile(item any, dir string) []any {
+	m := mapAt(item)
+	if m == nil {
+		m = map[string]any{"path": item}
+	}
+	m["path"] = r.abs(dir, textAt(m, "path"))
+	return []any{m}
+}
+
+// longObject rewrites a network, volume, secret or config.
+func (r *reader) longObject(l *layer, name string, o map[string]any, dir string) error {
+	if old := mapAt(o, "external"); old != nil {
+		o["external"] = true
+		if name := textAt(old, "name"); name != "" {
+			if own := textAt(o, "name"); own != "" && own != name {
+				return fmt.Errorf("external.name %s and name %s conflict: use only name", name, own)
+			}
+			o["name"] = name
+		}
+	}
+	if file := textAt(o, "file"); file != "" {
+		o["file"] = r.abs(dir, file)
+	}
+	if o["labels"] != nil {
+		o["labels"] = pairs(o["labels"])
+	}
+	opts := mapAt(o, "driver_opts")
+	if device := textAt(opts, "device"); o["driver"] == "local" && opts["o"] == "bind" && device != "" {
+		if opts["device"] = r.abs(dir, device); l.docker && opts["device"] != device {
+			r.warn("%s: device %s is read as %s, though 'docker stack' sends it unchanged: write an absolute path",
+				l.place("volumes", name, "driver_opts", "device"), device, opts["device"])
+		}
+	}
+	return nil
+}
+
+// hosts returns the extra_hosts of a service as a list of NAME:ADDRESS. It drops other entries with a warning,
+// because a swarm runs the service without them.
+func (r *reader) hosts(l *layer, name string, v any) (out []any) {
+	var all []string
+	if m := mapAt(v); m != nil {
+		for _, host := range slices.Sorted(maps.Keys(m)) {
+			for _, addr := range listOf(m[host]) {
+				all = append(all, fmt.Sprintf("%s:%v", host, addr))
+			}
+		}
+		slices.Sort(all)
+	} else {
+		for _, item := range listOf(v) {
+			all = append(all, strings.Replace(fmt.Sprint(item), "=", ":", 1))
+		}
+	}
+	for _, entry := range all {
+		if host, addr, _ := strings.Cut(entry, ":"); host == "" || addr == "" {
+			r.warn("%s: service %s: extra_hosts %q is ignored: write NAME:ADDRESS",
+				l.place("services", name, "extra_hosts", entry), name, entry)
+			continue
+		}
+		out = append(out, entry)
+	}
+	return out
+}
+
+// nameServers returns the addresses in a service's dns. It drops other entries, as Docker does, with a warning.
+func (r *reader) nameServers(l *layer, name string, v any) (out []any) {
+	for _, item := range listOf(v) {
+		if _, err := netip.ParseAddr(textAt(item)); err != nil {
+			r.warn("%s: service %s: dns %q is ignored: write an IP address",
+				l.place("services", name, "dns", textAt(item)), name, item)
+			continue
+		}
+		out = append(out, item)
+	}
+	return out
+}
