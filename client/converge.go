@@ -27,6 +27,8 @@ type Convergence struct {
 	Line   string // like "web: 2/3 running, 1 to be replaced"
 	Reason string // what stands in the way, on one line; "" if nothing is known to
 	Done   bool   // the service is as wanted, and Converge returns
+	// Busy is set while an update or a job is under way. These end by themselves, and may take long.
+	Busy bool
 	// Faults are what nodes can't do for the service. They are told when it is done.
 	Faults []*shoalv1.NodeFault
 	// Away is why the managers have not been reached for some seconds. Nothing else is
@@ -39,42 +41,21 @@ type Convergence struct {
 // fails, and says what is in the way, when an update ends otherwise than asked for, when
 // replicas are given up, or when nothing moves for two minutes.
 func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Convergence)) error {
-	name, want := s.GetSpec().GetName(), int(s.GetSpec().GetReplicas())
-	manual := s.GetUpdateStatus().GetState() == spec.RollbackStarted
+	name, tracker := s.GetSpec().GetName(), NewTracker(s)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// An update comes to its end by itself, after delays that may be long.
 	patience := time.AfterFunc(convergeTimeout, cancel)
 	defer patience.Stop()
-	var update *shoalv1.UpdateStatus
-	why := ""
-	var up time.Time   // since when all tasks are as wanted
-	var over time.Time // since when a slot is given up
+	last := Convergence{Line: fmt.Sprintf("%s: 0/%d running", name, Desired(s))}
 	var gone time.Time // since when nobody says how it is
 	watch := c.Watch(&shoalv1.WatchRequest{Services: []string{s.Id}})
 	defer watch.Close()
 	for {
 		now, err := watch.Next(ctx)
-		tasks := now.GetTasks()
-		if err == nil {
-			why = ""
-		}
-		running, extra, rewiring, reason := progress(tasks)
-		why = cmp.Or(reason, why)
-		stale, done, todo, serving := 0, 0, 0, 0
-		var behind []string
-		var faults []*shoalv1.NodeFault
-		if svcs := now.GetServices(); len(svcs) > 0 {
-			stale, behind, faults = int(svcs[0].Stale), svcs[0].Behind, svcs[0].Faults
-			update, want = svcs[0].UpdateStatus, Desired(svcs[0])
-			done, todo, serving = int(svcs[0].Completed), int(svcs[0].ToComplete), int(svcs[0].Running)
-		} else if err == nil {
-			return fmt.Errorf("service %s was removed in the meantime", name)
-		}
-		if err != nil && ctx.Err() == nil {
-			if !IsRetryable(err) {
-				return fmt.Errorf("service %s exists, but its progress is unknown: %w", name, err)
-			}
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return last.Unfinished(name)
+		case IsRetryable(err):
 			// Another leader is about to come, or the agent again: it goes on.
 			if gone.IsZero() {
 				gone = time.Now()
@@ -82,85 +63,136 @@ func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Con
 			if time.Since(gone) > 3*time.Second {
 				show(Convergence{Away: err})
 			}
-			sleep.For(ctx, 200*time.Millisecond)
-			if ctx.Err() == nil {
-				continue
+			last.Reason = cmp.Or(last.Reason, Message(err))
+			if !sleep.For(ctx, 200*time.Millisecond) {
+				return last.Unfinished(name)
 			}
-			why = cmp.Or(why, Message(err))
+			continue
+		case err != nil:
+			return fmt.Errorf("service %s exists, but its progress is unknown: %w", name, err)
+		case len(now.GetServices()) == 0:
+			return fmt.Errorf("service %s was removed in the meantime", name)
 		}
 		gone = time.Time{}
-		line := fmt.Sprintf("%s: %d/%d running", name, running, want)
-		complete := completed(tasks, s.GetSpec())
-		there := running+complete == want
-		if (spec.ServiceSpec{Mode: s.GetSpec().GetMode()}).Job() {
-			// It may take long, and what ran before a change does not count.
-			if running > 0 {
-				patience.Reset(convergeTimeout)
-			}
-			there, want = done == todo, todo
-			line = fmt.Sprintf("%s: %d/%d complete, %d running", name, done, todo, running)
-		} else if len(s.GetSpec().GetAttach()) > 0 {
-			there = true // whether containers run is up to their owners
-			line = fmt.Sprintf("%s: %d/%d attached containers take connections", name, serving, want)
-		} else if complete > 0 {
-			line += fmt.Sprintf(", %d complete", complete)
+		if last, err = tracker.Look(now.Services[0], now.Tasks); err != nil {
+			return err
 		}
-		there = there && extra+stale+rewiring == 0
-		for _, part := range []struct {
-			n    int
-			what string
-		}{{stale, "to be replaced"}, {rewiring, "being rewired"}, {extra, "stopping"}} {
-			if part.n > 0 {
-				line += fmt.Sprintf(", %d %s", part.n, part.what)
-			}
-		}
-		active := api.ToUpdateStatus(update).Active()
-		if active {
-			patience.Reset(convergeTimeout)
-			if there {
-				line += ", being watched"
-			}
-			if update.GetState() == spec.RollbackStarted && !manual {
-				line += ", " + update.GetMessage()
-			}
-		} else if oerr := updateOutcome(update, manual); err == nil && oerr != nil && extra == 0 {
-			return fmt.Errorf("%w (%s): see 'shoal svc ps %s'", oerr, line, name)
-		}
-		settled := err == nil && !active && there
-		if up.IsZero() || !settled {
-			up = time.Now()
-		}
-		if settled && len(behind) > 0 {
-			line += ", not followed yet by " + strings.Join(behind, ", ")
-			settled = time.Since(up) > followTimeout
-		}
-		if settled {
-			show(Convergence{Line: line, Done: true, Faults: faults})
+		if show(last); last.Done {
 			return nil
 		}
-		if t := givenUp(tasks, want, s.GetSpec()); t == nil || err != nil || stale+extra > 0 {
-			over = time.Time{}
-		} else if over.IsZero() {
-			over = time.Now()
-		} else if time.Since(over) > giveUpAfter {
-			limit := fmt.Sprintf("--restart-max-attempts %d", s.GetSpec().GetRestartMax())
-			if c := s.GetSpec().GetRestartCondition(); c == spec.RestartNone {
-				limit = "--restart-condition " + c
-			}
-			return fmt.Errorf("service %s exists, but its replicas are no longer restarted (%s): %s: task %s %s: %s: see 'shoal svc ps %s'",
-				name, limit, line, t.Name, t.GetStatus().GetState(), t.GetStatus().GetMessage(), name)
-		}
-		if err == nil {
-			show(Convergence{Line: line, Reason: strings.Join(strings.Fields(why), " ")})
-		}
-		if ctx.Err() != nil {
-			err := fmt.Errorf("service %s exists, but not all of its replicas run yet: %s", name, line)
-			if why != "" {
-				err = fmt.Errorf("%w: %s", err, why)
-			}
-			return fmt.Errorf("%w: see 'shoal svc ps %s'", err, name)
+		if last.Busy {
+			patience.Reset(convergeTimeout)
 		}
 	}
+}
+
+// Unfinished returns the error for a wait that ends while the service is at this point.
+func (c Convergence) Unfinished(service string) error {
+	text := c.Line
+	if c.Reason != "" {
+		text += ": " + c.Reason
+	}
+	return fmt.Errorf("service %s exists, but not all of its replicas run yet: %s: see 'shoal svc ps %s'", service, text, service)
+}
+
+// Tracker judges the progress of one service from successive states of it. [Client.Converge]
+// uses one. Use Trackers directly to follow many services with one [Watcher].
+type Tracker struct {
+	back bool      // a rollback is what was asked for
+	up   time.Time // since when all tasks are as wanted
+	over time.Time // since when a slot is given up
+}
+
+// NewTracker returns a Tracker that waits for the spec that s has.
+func NewTracker(s *shoalv1.Service) *Tracker {
+	return &Tracker{back: api.ToUpdateStatus(s.GetUpdateStatus()).Back()}
+}
+
+// Look returns how far a service is, given all of its tasks. It fails if an update ended
+// otherwise than asked for, or if replicas are no longer restarted.
+func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error) {
+	sp, update, want := s.GetSpec(), s.GetUpdateStatus(), Desired(s)
+	name, stale := sp.GetName(), int(s.Stale)
+	running, extra, rewiring, why := progress(tasks)
+	tasks = ofRevision(s, tasks)
+	complete := completed(tasks, sp)
+	now := Convergence{Line: fmt.Sprintf("%s: %d/%d running", name, running, want), Reason: strings.Join(strings.Fields(why), " ")}
+	there := running+complete == want
+	if (spec.ServiceSpec{Mode: sp.GetMode()}).Job() {
+		now.Busy = running > 0
+		there, want = s.Completed == s.ToComplete, int(s.ToComplete)
+		now.Line = fmt.Sprintf("%s: %d/%d complete, %d running", name, s.Completed, want, running)
+	} else if len(sp.GetAttach()) > 0 {
+		there = true // whether containers run is up to their owners
+		now.Line = fmt.Sprintf("%s: %d/%d attached containers take connections", name, s.Running, want)
+	} else if complete > 0 {
+		now.Line += fmt.Sprintf(", %d complete", complete)
+	}
+	there = there && extra+stale+rewiring == 0
+	for _, part := range []struct {
+		n    int
+		what string
+	}{{stale, "to be replaced"}, {rewiring, "being rewired"}, {extra, "stopping"}} {
+		if part.n > 0 {
+			now.Line += fmt.Sprintf(", %d %s", part.n, part.what)
+		}
+	}
+	active := api.ToUpdateStatus(update).Active()
+	if active {
+		now.Busy = true
+		if there {
+			now.Line += ", being watched"
+		}
+		if update.GetState() == spec.RollbackStarted && !t.back {
+			now.Line += ", " + update.GetMessage()
+		}
+	} else if err := updateOutcome(update, t.back); err != nil && extra == 0 {
+		return now, fmt.Errorf("%w (%s): see 'shoal svc ps %s'", err, now.Line, name)
+	}
+	settled := !active && there
+	if t.up.IsZero() || !settled {
+		t.up = time.Now()
+	}
+	if settled && len(s.Behind) > 0 {
+		now.Line += ", not followed yet by " + strings.Join(s.Behind, ", ")
+		settled = time.Since(t.up) > followTimeout
+	}
+	if settled {
+		return Convergence{Line: now.Line, Done: true, Faults: s.Faults}, nil
+	}
+	stopped := func(t *shoalv1.Task) bool { return Ended(t) && t.Desired != spec.DesiredRunning } // its slot begins anew
+	if last := givenUp(slices.DeleteFunc(tasks, stopped), want, sp); last == nil || stale+extra > 0 {
+		t.over = time.Time{}
+	} else if t.over.IsZero() {
+		t.over = time.Now()
+	} else if time.Since(t.over) > giveUpAfter {
+		limit := fmt.Sprintf("--restart-max-attempts %d", sp.GetRestartMax())
+		if c := sp.GetRestartCondition(); c == spec.RestartNone {
+			limit = "--restart-condition " + c
+		}
+		return now, fmt.Errorf("service %s exists, but its replicas are no longer restarted (%s): %s: task %s %s: %s: see 'shoal svc ps %s'",
+			name, limit, now.Line, last.Name, last.GetStatus().GetState(), last.GetStatus().GetMessage(), name)
+	}
+	return now, nil
+}
+
+// Current reports whether a task was made from the spec that its service has now. Leaders
+// that tell no revisions make all tasks count.
+func Current(s *shoalv1.Service, t *shoalv1.Task) bool {
+	return t.Revision == s.Revision || t.Revision == 0 || s.Revision == 0
+}
+
+// ofRevision drops the ended tasks of earlier specs: their success or failure says nothing
+// about the present one.
+func ofRevision(s *shoalv1.Service, tasks []*shoalv1.Task) []*shoalv1.Task {
+	return slices.DeleteFunc(slices.Clone(tasks), func(t *shoalv1.Task) bool { return Ended(t) && !Current(s, t) })
+}
+
+// GivenUp returns the last task of each replica that has failed and is no longer restarted.
+func GivenUp(s *shoalv1.Service, tasks []*shoalv1.Task) []*shoalv1.Task {
+	return slices.DeleteFunc(lastRuns(ofRevision(s, tasks), s.GetSpec()), func(t *shoalv1.Task) bool {
+		return t.Desired != spec.DesiredRunning
+	})
 }
 
 // progress counts the tasks of a service that run as they should, those that are to end,
@@ -223,24 +255,30 @@ func endsWell(t *shoalv1.Task, sp *shoalv1.ServiceSpec) bool {
 // runs and none is live; nil if there is no such slot, or if as many others as are
 // wanted live: it is one that scale took away. A limit of 0 is none.
 func givenUp(tasks []*shoalv1.Task, want int, sp *shoalv1.ServiceSpec) *shoalv1.Task {
-	limit := int(sp.GetRestartMax())
-	newest, live := slots(tasks)
+	_, live := slots(tasks)
 	for _, l := range live {
 		if l {
 			want--
 		}
 	}
-	if want <= 0 {
-		return nil
+	if last := lastRuns(tasks, sp); want > 0 && len(last) > 0 {
+		return last[0]
 	}
+	return nil
+}
+
+// lastRuns returns the newest task of each slot that has had its limit of runs.
+func lastRuns(tasks []*shoalv1.Task, sp *shoalv1.ServiceSpec) (out []*shoalv1.Task) {
+	limit := int(sp.GetRestartMax())
+	newest, live := slots(tasks)
 	for _, slot := range slices.Sorted(maps.Keys(newest)) {
 		t := newest[slot]
 		over := limit > 0 && int(t.Attempt) >= limit || sp.GetRestartCondition() == spec.RestartNone && t.GetStatus().GetState() == spec.TaskFailed.String()
 		if over && !live[slot] && !endsWell(t, sp) {
-			return t
+			out = append(out, t)
 		}
 	}
-	return nil
+	return out
 }
 
 // updateOutcome is what has become of an update that is over: an error of one that did not

@@ -67,3 +67,14 @@ func TestDesired(t *testing.T) {
 		}
 	}
 }
+
+// TestTrackerIgnoresEarlierRuns: a service that runs once isn't done because its previous spec was.
+func TestTrackerIgnoresEarlierRuns(t *testing.T) {
+	s := &shoalv1.Service{Revision: 9, Spec: &shoalv1.ServiceSpec{Name: "migrate", Replicas: 1, RestartCondition: spec.RestartNone}}
+	for revision, want := range map[uint64]bool{5: false, 9: true} {
+		ran := &shoalv1.Task{Slot: 1, Revision: revision, Desired: spec.DesiredRunning, Status: &shoalv1.TaskStatus{State: spec.TaskComplete.String()}}
+		if now, err := NewTracker(s).Look(s, []*shoalv1.Task{ran}); err != nil || now.Done != want {
+			t.Errorf("a run of revision %d: %+v, %v", revision, now, err)
+		}
+	}
+}

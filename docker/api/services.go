@@ -242,7 +242,12 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 		sp.Task.RegistryAuth = a
 	}
 	if sp.Task.Image != was.Task.Image {
-		if w := s.pin(ctx, &sp.Task); w != "" {
+		w := s.pin(ctx, &sp.Task)
+		if w != "" && client.Pins(was.Task.Image, sp.Task.Image) { // rather than replace the tasks
+			w = "image " + sp.Task.Image + " could not be accessed on a registry to record its digest. The service keeps the digest that it has."
+			sp.Task.Image = was.Task.Image
+		}
+		if w != "" {
 			warnings = append(warnings, w)
 		}
 		if in.TaskTemplate.ContainerSpec != nil {
