@@ -259,6 +259,13 @@ func (r *runner) heed(t spec.Task) bool {
 			r.asked = &asked
 		}
 	}
+	// A later pull uses the service's present login.
+	r.task.Spec.RegistryAuth, r.task.Spec.Pull = t.Spec.RegistryAuth, t.Spec.Pull
+	if a := r.asked; a != nil && (a.RegistryAuth != t.Spec.RegistryAuth || a.Pull != t.Spec.Pull) {
+		asked := a.Clone()
+		asked.RegistryAuth, asked.Pull = t.Spec.RegistryAuth, t.Spec.Pull
+		r.asked = &asked
+	}
 	changed := r.task.Name != t.Name || !reflect.DeepEqual(r.task.Attachments, t.Attachments)
 	r.task.Name, r.task.Attachments, r.task.Ports = t.Name, t.Attachments, t.Ports
 	changed = r.heedBackend(t) || changed

@@ -1,9 +1,7 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -253,12 +251,15 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		return err
 	}
 	old, rev := v.Spec, v.rev
-	if !sameTemplate(old, sp) {
+	if !s.sameTemplate(old, sp) {
 		v.rev = s.index
-		if v.Previous != nil && v.prevRev != 0 && sameTemplate(*v.Previous, sp) {
+		if v.Previous != nil && v.prevRev != 0 && s.sameTemplate(*v.Previous, sp) {
 			v.rev = v.prevRev // what runs of it may stay
 		}
+	} else if s.rules >= levelDeploy && !samePull(old, sp) && !v.pulled() {
+		v.rev = s.index // the change may be what its tasks lack
 	}
+	amends := s.rules >= levelDeploy && v.rev == rev && v.amendedBy(sp)
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
@@ -266,8 +267,16 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
 	s.bindService(v)
-	if s.rules >= 2 {
-		v.Previous, v.prevRev, v.Update = &old, rev, nil
+	if s.rules >= levelDeploy {
+		s.retell(v)
+	}
+	if amends {
+		v.renewPrevious(old)
+	} else if s.rules >= 2 {
+		v.Previous, v.prevRev = &old, rev
+	}
+	if s.rules >= 2 && (!amends || v.Update.Paused()) {
+		v.Update = nil
 		if s.dirty(v) && !sp.Job() { // a job begins anew
 			v.Update = &spec.UpdateStatus{State: spec.Updating, StartedAt: now, Since: s.since(), Message: "update in progress"}
 		}
@@ -280,19 +289,6 @@ func (s *State) dirty(v *service) bool {
 	return slices.ContainsFunc(v.tasks, func(t *task) bool {
 		return t.Desired == spec.DesiredRunning && (t.rev != v.rev || t.Live() && !s.stays(v, t))
 	})
-}
-
-// sameTemplate tells whether tasks made from a are as tasks made from b.
-// Networks are not part of it: tasks change them while they run.
-func sameTemplate(a, b spec.ServiceSpec) bool {
-	key := func(x spec.ServiceSpec) []byte {
-		out, _ := json.Marshal(x.Task) // plain values: can't fail
-		return out
-	}
-	if a.ForceUpdate != b.ForceUpdate {
-		return false
-	}
-	return bytes.Equal(key(a), key(b))
 }
 
 // rewireAll brings the tasks of a service to the networks of sp.
