@@ -631,7 +631,7 @@ func checkInvariants(t tb, s *State) {
 			if s.nodes[x.Node] == nil {
 				t.Fatalf("task %s is held by a node that does not exist", id)
 			}
-			if len(x.Attachments) == 0 && x.Service != "" {
+			if len(x.Attachments) == 0 && x.Service != "" && x.Desired == spec.DesiredRunning { // see removeDespiteLost
 				t.Fatalf("task %s has a node and no network", id)
 			}
 			for _, a := range x.Attachments {

@@ -467,7 +467,7 @@ func (s *State) Apply(index uint64, c Command) Result {
 	case c.CreateNetwork != nil:
 		return s.createNetwork(c.CreateNetwork)
 	case c.RemoveNetwork != nil:
-		return s.removeNetwork(c.RemoveNetwork)
+		return s.removeDespiteLost(c.RemoveNetwork)
 	case c.ConnectNetwork != nil:
 		return s.connectNetwork(c.ConnectNetwork)
 	case c.DisconnectNetwork != nil:
