@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"fmt"
@@ -31,12 +32,21 @@ func blobKind(s string) (spec.BlobKind, error) {
 	return "", invalid(fmt.Errorf("kind %q: use %s or %s", s, spec.KindSecret, spec.KindConfig))
 }
 
-func (s *service) CreateBlob(ctx context.Context, req *connect.Request[shoalv1.CreateBlobRequest]) (*connect.Response[shoalv1.CreateBlobResponse], error) {
-	b := api.ToBlob(req.Msg.Blob)
-	b.ID, b.Version, b.Created = requestID("", req.Header()), 0, time.Now().UnixMilli()
+// newBlob returns a secret or config as it is proposed.
+func newBlob(in *shoalv1.Blob, id string) (spec.Blob, error) {
+	b := api.ToBlob(in)
+	b.ID, b.Version, b.Created = id, 0, time.Now().UnixMilli()
 	b.Updated = b.Created
 	if err := b.Validate(); err != nil {
-		return nil, invalid(err)
+		return b, invalid(err)
+	}
+	return b, nil
+}
+
+func (s *service) CreateBlob(ctx context.Context, req *connect.Request[shoalv1.CreateBlobRequest]) (*connect.Response[shoalv1.CreateBlobResponse], error) {
+	b, err := newBlob(req.Msg.Blob, requestID("", req.Header()))
+	if err != nil {
+		return nil, err
 	}
 	res, err := s.m.Propose(ctx, state.Command{CreateBlob: &state.CreateBlob{Blob: b}})
 	if err := s.unlessMade(err, func(st *state.State) bool {
@@ -60,7 +70,7 @@ func (s *service) UpdateBlob(ctx context.Context, req *connect.Request[shoalv1.U
 			return nil, err
 		}
 		if subtle.ConstantTimeCompare(b.Data, req.Msg.Data) != 1 {
-			return nil, invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed; create a new one with another name", kind, b.Name))
+			return nil, invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed here; use 'shoal %[1]s update %[2]s FILE' or 'shoal stack deploy', or create a new one with another name", kind, b.Name))
 		}
 		if maps.Equal(b.Labels, req.Msg.Labels) { // a stack that is deployed again
 			return connect.NewResponse(&shoalv1.UpdateBlobResponse{Blob: shown(b)}), nil
@@ -73,9 +83,38 @@ func (s *service) UpdateBlob(ctx context.Context, req *connect.Request[shoalv1.U
 	return connect.NewResponse(&shoalv1.UpdateBlobResponse{Blob: shown(*res.Blob)}), nil
 }
 
+// ReplaceBlob makes a version of a secret or config the current one.
+func (s *service) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.ReplaceBlobRequest]) (*connect.Response[shoalv1.ReplaceBlobResponse], error) {
+	b, err := newBlob(req.Msg.Blob, spec.NewID())
+	if err != nil {
+		return nil, err
+	}
+	var is spec.Blob
+	if err := s.read(func(st *state.State) (err error) {
+		if is, err = st.Blob(b.Kind, b.Name); err == nil {
+			b.Name = is.Name
+			b.ID = cmp.Or(st.BlobVersion(b), b.ID)
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	if b.ID == is.ID && maps.Equal(b.Labels, is.Labels) {
+		b = is
+	} else if !req.Msg.DryRun {
+		res, err := s.m.Propose(ctx, state.Command{ReplaceBlob: &state.ReplaceBlob{Blob: b}})
+		if err != nil {
+			return nil, err
+		}
+		b = *res.Blob
+	}
+	b.Data = nil
+	return connect.NewResponse(&shoalv1.ReplaceBlobResponse{Blob: api.Blob(b)}), nil
+}
+
 // WithoutDataHeader is set in ListBlobs requests to get secrets and configs without their
 // data, which can be 1 MB each. Older managers send the data anyway.
-const WithoutDataHeader = "Shoal-Without-Data"
+const WithoutDataHeader = api.WithoutDataHeader
 
 func (s *service) ListBlobs(_ context.Context, req *connect.Request[shoalv1.ListBlobsRequest]) (*connect.Response[shoalv1.ListBlobsResponse], error) {
 	kind, err := blobKind(req.Msg.Kind)

@@ -464,7 +464,7 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 // the same again.
 func repeatable(path string) bool {
 	verb := peer.Verb(path)
-	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "SyncVolumes", "TaskBlobs", "CheckEndpoints", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
+	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "SyncVolumes", "TaskBlobs", "CheckEndpoints", "CheckChanges", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
 }
 
 // creates tells which calls make an object with an ID of its own.

@@ -1,24 +1,31 @@
 package control
 
 import (
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// nameAllows writes a service's rules as they are stored: see spec.NameAllows. Names that don't
-// exist yet are services', because a stack may create its services in any order.
-func (s *service) nameAllows(sp *spec.ServiceSpec) (err error) {
-	if !sp.Ruled() {
-		return nil
-	}
-	s.m.fsm.read(func(st *state.State) {
-		isService := func(name string) bool { v, err := st.Service(name); return err == nil && v.Spec.Name == name }
-		isNetwork := func(name string) bool { n, err := st.Network(name); return err == nil && n.Name == name }
-		for _, list := range []*[]string{&sp.AllowFrom, &sp.AllowTo} {
-			if err == nil && len(*list) > 0 {
-				*list, err = spec.NameAllows(*list, isService, isNetwork)
-			}
+// serviceSpec returns a request's spec as it is proposed.
+func (s *service) serviceSpec(in *shoalv1.ServiceSpec) (sp spec.ServiceSpec, err error) {
+	s.m.fsm.read(func(st *state.State) { sp, err = serviceSpec(st, in) })
+	return sp, err
+}
+
+// serviceSpec converts a spec, and writes its rules as they are stored: see spec.NameAllows. Names
+// that don't exist yet are services', because a stack may create its services in any order.
+func serviceSpec(st *state.State, in *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
+	sp, err := api.ToServiceSpec(in)
+	isService := func(name string) bool { v, err := st.Service(name); return err == nil && v.Spec.Name == name }
+	isNetwork := func(name string) bool { n, err := st.Network(name); return err == nil && n.Name == name }
+	for _, list := range []*[]string{&sp.AllowFrom, &sp.AllowTo} {
+		if err == nil && len(*list) > 0 {
+			*list, err = spec.NameAllows(*list, isService, isNetwork)
 		}
-	})
-	return err
+	}
+	if err != nil {
+		return sp, invalid(err)
+	}
+	return sp, nil
 }

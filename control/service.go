@@ -35,30 +35,38 @@ func (s *service) read(fn func(*state.State) error) error {
 	return nil
 }
 
-func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
-	r := req.Msg
-	n := spec.Network{ID: requestID(r.Id, req.Header()), Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
+// newNetwork returns the network that a request asks for.
+func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error) {
+	n := spec.Network{ID: id, Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
 	err := spec.ValidatePolicy(r.Policy)
 	if err != nil {
-		return nil, invalid(err)
+		return n, invalid(err)
 	}
 	if r.Policy != spec.PolicyAllow {
 		n.Policy = r.Policy
 	}
 	if n.Subnets, err = api.Prefixes("subnet", r.Subnets); err != nil {
-		return nil, invalid(err)
+		return n, invalid(err)
 	}
 	if n.Gateways, err = api.Addrs("gateway", r.Gateways); err != nil {
-		return nil, invalid(err)
+		return n, invalid(err)
 	}
 	if n.IPRanges, err = api.Prefixes("ip range", r.IpRanges); err != nil {
-		return nil, invalid(err)
+		return n, invalid(err)
 	}
 	if err := n.ValidateNewMTU(); err != nil {
-		return nil, invalid(err)
+		return n, invalid(err)
 	}
 	if n.Encrypted, _, err = spec.ParseEncrypted(n.Options); err != nil {
-		return nil, invalid(err)
+		return n, invalid(err)
+	}
+	return n, nil
+}
+
+func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
+	n, err := newNetwork(req.Msg, requestID(req.Msg.Id, req.Header()))
+	if err != nil {
+		return nil, err
 	}
 	res, err := s.m.Propose(ctx, state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.m.cfg.HostRoutes()}})
 	if err := s.unlessMade(err, func(st *state.State) bool {
@@ -176,15 +184,12 @@ func (s *service) proposeWhenFree(ctx context.Context, cmd state.Command) (state
 }
 
 func (s *service) CreateService(ctx context.Context, req *connect.Request[shoalv1.CreateServiceRequest]) (*connect.Response[shoalv1.CreateServiceResponse], error) {
-	sp, err := api.ToServiceSpec(req.Msg.Spec)
+	sp, err := s.serviceSpec(req.Msg.Spec)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, err
 	}
 	if sp.EndpointMode == "" {
 		sp.EndpointMode = spec.EndpointModeVIP
-	}
-	if err := s.nameAllows(&sp); err != nil {
-		return nil, invalid(err)
 	}
 	id := requestID(req.Msg.Id, req.Header())
 	res, err := s.proposeWhenFree(ctx, state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}})
@@ -201,12 +206,9 @@ func (s *service) CreateService(ctx context.Context, req *connect.Request[shoalv
 func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv1.UpdateServiceRequest]) (*connect.Response[shoalv1.UpdateServiceResponse], error) {
 	cmd := &state.UpdateService{Ref: req.Msg.Ref, Version: req.Msg.Version}
 	if req.Msg.Spec != nil {
-		sp, err := api.ToServiceSpec(req.Msg.Spec)
+		sp, err := s.serviceSpec(req.Msg.Spec)
 		if err != nil {
-			return nil, invalid(err)
-		}
-		if err := s.nameAllows(&sp); err != nil {
-			return nil, invalid(err)
+			return nil, err
 		}
 		cmd.Spec = &sp
 	}

@@ -44,6 +44,8 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/UpdateTask":        users(),
 	"/shoal.v1.Control/CreateBlob":        users(),
 	"/shoal.v1.Control/UpdateBlob":        users(),
+	"/shoal.v1.Control/ReplaceBlob":       users(),
+	"/shoal.v1.Control/CheckChanges":      users(),
 	"/shoal.v1.Control/ListBlobs":         users(),
 	"/shoal.v1.Control/RemoveBlob":        users(),
 	"/shoal.v1.Control/ListVolumes":       users(),

@@ -29,8 +29,8 @@ func (k BlobKind) MaxBlob() int {
 	return 1000 << 10
 }
 
-// Blob is a secret or a config: bytes that tasks of services get as a file. Its
-// content never changes; another takes another name.
+// Blob is a secret or a config: bytes that tasks of services get as a file. The
+// content of an ID never changes. A new version has the same name and another ID.
 type Blob struct {
 	ID      string            `json:"id,omitempty" level:"2"`
 	Kind    BlobKind          `json:"kind,omitempty" level:"2"`
@@ -42,6 +42,8 @@ type Blob struct {
 	Updated int64             `json:"updated,omitempty" level:"2"` // Unix milliseconds
 	// Templating is TemplatingGo if each task gets Data with its templates filled in.
 	Templating string `json:"templating,omitempty" level:"5"`
+	// Superseded is set if the name stands for another version. This one is kept while it is needed.
+	Superseded bool `json:"superseded,omitempty" level:"8"`
 }
 
 // TemplatingGo is Docker's name for templates of Go's text/template.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +17,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -43,9 +43,7 @@ func (c *cli) blobs(cmd *cobra.Command, k spec.BlobKind, refs ...string) ([]*sho
 // blobNames lists all secrets or configs without their data, which takes long over a slow
 // network.
 func (c *cli) blobNames(cmd *cobra.Command, k spec.BlobKind) ([]*shoalv1.Blob, error) {
-	req := connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(k)})
-	req.Header().Set(control.WithoutDataHeader, "1")
-	return c.listBlobs(cmd, req)
+	return c.api().Blobs(cmd.Context(), k)
 }
 
 func (c *cli) listBlobs(cmd *cobra.Command, req *connect.Request[shoalv1.ListBlobsRequest]) ([]*shoalv1.Blob, error) {
@@ -69,8 +67,7 @@ func (c *cli) blobCreate(k spec.BlobKind) *cobra.Command {
 	var driver, template string
 	cmd := &cobra.Command{Use: "create NAME FILE|-", Short: fmt.Sprintf("Create a %s from a file or standard input", k),
 		Long: fmt.Sprintf(`Create stores a file's content as a %s. With - it reads standard input. A final newline is
-kept. The content can't be changed later: create a new %s, and switch services to it with
-'shoal svc update --%s-rm OLD --%s-add NEW'.`, k, k, k, k),
+kept. To change the content later, use 'shoal %s update'.`, k, k),
 		Example: fmt.Sprintf("  shoal %s create NAME file.txt\n  printf value | shoal %s create NAME -", k, k), Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if driver != "" {
@@ -84,20 +81,7 @@ kept. The content can't be changed later: create a new %s, and switch services t
 				return usageError(cmd, err)
 			}
 			b := &shoalv1.Blob{Kind: string(k), Name: args[0], Labels: l, Templating: template}
-			in := c.in
-			if args[1] != "-" {
-				f, err := os.Open(args[1])
-				if err != nil {
-					return err
-				}
-				defer f.Close()
-				in = f
-			}
-			// One byte more than is allowed is enough to be refused.
-			if b.Data, err = io.ReadAll(io.LimitReader(in, int64(k.MaxBlob())+1)); err != nil {
-				return fmt.Errorf("%s %s: %w", k, args[0], err)
-			}
-			if err := api.ToBlob(b).Validate(); err != nil {
+			if err := c.readBlob(b, args[1]); err != nil {
 				return err
 			}
 			resp, err := c.control().CreateBlob(cmd.Context(), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: b}))
@@ -112,6 +96,24 @@ kept. The content can't be changed later: create a new %s, and switch services t
 	cmd.Flags().StringVar(&template, "template-driver", "", "template driver: golang, which fills in templates like {{.Task.Slot}} for each task")
 	_ = cmd.Flags().MarkHidden("driver")
 	return cmd
+}
+
+// readBlob fills in the data of b from a file, or from standard input if file is "-".
+func (c *cli) readBlob(b *shoalv1.Blob, file string) (err error) {
+	in := c.in
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }() // it was only read
+		in = f
+	}
+	// One byte more than is allowed is enough to be refused.
+	if b.Data, err = io.ReadAll(io.LimitReader(in, int64(spec.BlobKind(b.Kind).MaxBlob())+1)); err != nil {
+		return fmt.Errorf("%s %s: %w", b.Kind, b.Name, err)
+	}
+	return api.ToBlob(b).Validate()
 }
 
 // blobJSON is a secret or a config in JSON, with Docker's fields.
@@ -221,14 +223,24 @@ func (c *cli) blobInspect(k spec.BlobKind) *cobra.Command {
 
 func (c *cli) blobUpdate(k spec.BlobKind) *cobra.Command {
 	var add, rm []string
-	cmd := &cobra.Command{Use: "update NAME", Short: fmt.Sprintf("Change the labels of a %s", k), Args: exactly(1), Example: fmt.Sprintf("  shoal %s update --label-add tier=front NAME", k),
-		ValidArgsFunction: c.completeBlobs(k),
+	var detach, quiet bool
+	cmd := &cobra.Command{Use: "update NAME [FILE|-]", Short: fmt.Sprintf("Change the content or the labels of a %s", k), Args: cobra.RangeArgs(1, 2),
+		Long: fmt.Sprintf(`With a file, or - for standard input, update stores a new version of the %s. It then updates
+the services that use the %[1]s, and waits for them. The old version is kept for 'shoal svc
+rollback'. A change of labels replaces no task.`, k),
+		Example: fmt.Sprintf("  shoal %s update NAME file.txt\n  shoal %[1]s update --label-add tier=front NAME", k),
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveDefault
+			}
+			return c.completeBlobs(k)(cmd, args, typed)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l, err := labels(add)
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			if len(l) == 0 && len(rm) == 0 {
+			if len(l) == 0 && len(rm) == 0 && len(args) == 1 {
 				return usageError(cmd, errNoChange)
 			}
 			bs, err := c.blobs(cmd, k, args[0])
@@ -239,6 +251,10 @@ func (c *cli) blobUpdate(k spec.BlobKind) *cobra.Command {
 			for _, key := range rm {
 				delete(now, key)
 			}
+			if len(args) == 2 {
+				b := &shoalv1.Blob{Kind: string(k), Name: bs[0].Name, Labels: now, Templating: bs[0].Templating}
+				return c.replaceBlob(cmd.Context(), b, args[1], detach, quiet)
+			}
 			if _, err := c.control().UpdateBlob(cmd.Context(), connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(k), Ref: bs[0].Id, Labels: now})); err != nil {
 				return err
 			}
@@ -247,7 +263,32 @@ func (c *cli) blobUpdate(k spec.BlobKind) *cobra.Command {
 		}}
 	cmd.Flags().StringArrayVar(&add, "label-add", nil, "add or update a label, KEY=VALUE (repeatable)")
 	cmd.Flags().StringArrayVar(&rm, "label-rm", nil, "remove a label by its key (repeatable)")
+	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the services to converge")
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	return cmd
+}
+
+// replaceBlob stores a file as a new version of b, and updates the services that use b.
+func (c *cli) replaceBlob(ctx context.Context, b *shoalv1.Blob, file string, detach, quiet bool) error {
+	if err := c.readBlob(b, file); err != nil {
+		return err
+	}
+	b, err := c.api().ReplaceBlob(ctx, b)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(c.out, b.Name)
+	users, err := c.api().UseVersion(ctx, b)
+	errs := []error{err}
+	for _, s := range users {
+		if !detach && ctx.Err() == nil {
+			errs = append(errs, c.converge(ctx, s, quiet))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return pendingError{err}
+	}
+	return nil
 }
 
 func (c *cli) blobRm(k spec.BlobKind) *cobra.Command {

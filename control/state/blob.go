@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"crypto/subtle"
 	"maps"
 	"slices"
 
@@ -13,8 +14,13 @@ type CreateBlob struct {
 	Blob spec.Blob `json:"blob,omitempty" level:"2"` // without Version
 }
 
-// UpdateBlob changes the labels of a secret or a config, which is all that can be
-// changed of one.
+// ReplaceBlob makes Blob the current version of the secret or config of its name. If its ID is
+// that of a kept version, that one becomes current, with the new labels.
+type ReplaceBlob struct {
+	Blob spec.Blob `json:"blob,omitempty" level:"8"` // without Version
+}
+
+// UpdateBlob changes the labels of a secret or a config.
 type UpdateBlob struct {
 	Kind    spec.BlobKind     `json:"kind,omitempty" level:"2"`
 	Ref     string            `json:"ref,omitempty" level:"2"`
@@ -22,7 +28,8 @@ type UpdateBlob struct {
 	Updated int64             `json:"updated,omitempty" level:"2"` // Unix milliseconds
 }
 
-// RemoveBlob removes a secret or a config that no service uses.
+// RemoveBlob removes a secret or a config that no service uses, with all its versions.
+// The ID of a superseded version removes only that one.
 type RemoveBlob struct {
 	Kind spec.BlobKind `json:"kind,omitempty" level:"2"`
 	Ref  string        `json:"ref,omitempty" level:"2"`
@@ -34,7 +41,7 @@ func (s *State) blob(kind spec.BlobKind, ref string) (*spec.Blob, error) {
 		return b, nil
 	}
 	for _, b := range s.blobs {
-		if b.Kind == kind && b.Name == ref {
+		if b.Kind == kind && b.Name == ref && !b.Superseded {
 			return b, nil
 		}
 	}
@@ -50,11 +57,11 @@ func (s *State) Blob(kind spec.BlobKind, ref string) (spec.Blob, error) {
 	return b.Clone(), nil
 }
 
-// Blobs are all secrets, or all configs, by name.
+// Blobs are the current versions of all secrets, or all configs, by name.
 func (s *State) Blobs(kind spec.BlobKind) []spec.Blob {
 	var out []spec.Blob
 	for _, b := range s.blobs {
-		if b.Kind == kind {
+		if b.Kind == kind && !b.Superseded {
 			out = append(out, b.Clone())
 		}
 	}
@@ -132,6 +139,91 @@ func (s *State) createBlob(c *CreateBlob) Result {
 	return Result{Blob: &b}
 }
 
+// BlobVersion returns the ID of the version of b's name that has b's content, or "".
+func (s *State) BlobVersion(b spec.Blob) string {
+	for _, o := range s.blobs {
+		if o.Kind == b.Kind && o.Name == b.Name && o.Templating == b.Templating && subtle.ConstantTimeCompare(o.Data, b.Data) == 1 {
+			return o.ID
+		}
+	}
+	return ""
+}
+
+func (s *State) replaceBlob(c *ReplaceBlob) Result {
+	b := c.Blob.Clone()
+	if err := b.Validate(); err != nil {
+		return Result{Err: failf(ErrInvalid, "%w", err)}
+	}
+	is, err := s.blob(b.Kind, b.Name)
+	if err != nil || is.Name != b.Name || is.Superseded {
+		return Result{Err: &NotFoundError{string(b.Kind), b.Name}}
+	}
+	if kept := s.blobs[b.ID]; kept != nil && kept.Kind == b.Kind && kept.Name == b.Name {
+		b.Data, b.Templating = kept.Data, kept.Templating
+	} else if err := s.checkID(string(b.Kind), b.ID); err != nil {
+		return Result{Err: err}
+	}
+	old := is.Clone()
+	old.Superseded = true
+	b.Superseded, b.Created, b.Version = false, is.Created, s.index
+	s.blobs[old.ID] = &old
+	s.blobs[b.ID] = &b
+	s.event(string(b.Kind), "update", b.ID, b.Name)
+	return Result{Blob: &b}
+}
+
+// releasesBlobs reports whether a command may end the last use of a superseded version.
+func (c Command) releasesBlobs() bool {
+	if c.ReportTasks != nil {
+		for _, st := range c.ReportTasks.Tasks {
+			if st.Released {
+				return true
+			}
+		}
+	}
+	return c.ReplaceBlob != nil || c.UpdateService != nil || c.RemoveService != nil || c.StopTask != nil || c.RemoveNode != nil
+}
+
+// sweepBlobs forgets the superseded versions that no service uses or can roll back to, and that
+// no task may need again.
+func (s *State) sweepBlobs() {
+	unused := map[string]bool{}
+	for id, b := range s.blobs {
+		if b.Superseded {
+			unused[id] = true
+		}
+	}
+	keep := func(t *spec.TaskSpec) {
+		for _, refs := range [][]spec.BlobRef{t.Secrets, t.Configs} {
+			for _, r := range refs {
+				delete(unused, r.ID)
+			}
+		}
+	}
+	for _, v := range s.services {
+		if len(unused) == 0 {
+			return
+		}
+		if v.removed {
+			continue
+		}
+		if keep(&v.Spec.Task); v.Previous != nil {
+			keep(&v.Previous.Task)
+		}
+	}
+	for _, t := range s.tasks {
+		if len(unused) == 0 {
+			return
+		}
+		if t.holds() || t.Live() || t.Service == "" {
+			keep(&t.Spec)
+		}
+	}
+	for id := range unused {
+		delete(s.blobs, id)
+	}
+}
+
 func (s *State) updateBlob(c *UpdateBlob) Result {
 	b, err := s.blob(c.Kind, c.Ref)
 	if err != nil {
@@ -149,8 +241,11 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	goes := func(o *spec.Blob) bool {
+		return o == b || o != nil && !b.Superseded && o.Kind == b.Kind && o.Name == b.Name
+	}
 	uses := func(t spec.TaskSpec) bool {
-		return slices.ContainsFunc(blobRefs(t), func(r spec.BlobRef) bool { return r.ID == b.ID })
+		return slices.ContainsFunc(blobRefs(t), func(r spec.BlobRef) bool { return goes(s.blobs[r.ID]) })
 	}
 	var by []string
 	for _, v := range s.services {
@@ -171,7 +266,7 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 		slices.Sort(by)
 		return Result{Err: failf(ErrInUse, "%s %s is in use by %s", b.Kind, b.Name, list("task", by))}
 	}
-	delete(s.blobs, b.ID)
+	maps.DeleteFunc(s.blobs, func(_ string, o *spec.Blob) bool { return goes(o) })
 	s.event(string(b.Kind), "remove", b.ID, b.Name)
 	out := b.Clone()
 	return Result{Blob: &out}

@@ -55,6 +55,8 @@ type Command struct {
 	UpdateBlob *UpdateBlob `json:"update_blob,omitempty" level:"2"`
 	RemoveBlob *RemoveBlob `json:"remove_blob,omitempty" level:"2"`
 
+	ReplaceBlob *ReplaceBlob `json:"replace_blob,omitempty" level:"8"`
+
 	StartTask  *StartTask  `json:"start_task,omitempty" level:"3"`
 	RenameTask *RenameTask `json:"rename_task,omitempty" level:"3"`
 	UpdateTask *UpdateTask `json:"update_task,omitempty" level:"5"`

@@ -461,6 +461,14 @@ func (s *State) Apply(index uint64, c Command) Result {
 		return Result{Err: failf(ErrInvalid, "there is no cluster yet: create one with 'shoal init'")}
 	}
 	s.stir(c)
+	r := s.dispatch(c)
+	if r.Err == nil && c.releasesBlobs() {
+		s.sweepBlobs()
+	}
+	return r
+}
+
+func (s *State) dispatch(c Command) Result {
 	switch {
 	case c.InitCluster != nil:
 		return s.initCluster(c.InitCluster)
@@ -512,6 +520,8 @@ func (s *State) Apply(index uint64, c Command) Result {
 		return s.createBlob(c.CreateBlob)
 	case c.UpdateBlob != nil:
 		return s.updateBlob(c.UpdateBlob)
+	case c.ReplaceBlob != nil:
+		return s.replaceBlob(c.ReplaceBlob)
 	case c.RemoveBlob != nil:
 		return s.removeBlob(c.RemoveBlob)
 	case c.SetGossipKeys != nil:

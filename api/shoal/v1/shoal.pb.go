@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 0}
 }
 
 type Network struct {
@@ -7427,6 +7427,105 @@ func (x *UpdateBlobResponse) GetBlob() *Blob {
 	return nil
 }
 
+// ReplaceBlobRequest stores a new version of a secret or config. Each version has its own ID, and
+// the name stands for the current one. Services keep their versions until they are updated. If a
+// version with the same data is still kept, that one becomes the current one.
+type ReplaceBlobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Blob          *Blob                  `protobuf:"bytes,1,opt,name=blob,proto3" json:"blob,omitempty"`                    // kind, name, labels, data, templating
+	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // change nothing; the ID in the answer is real only if that version exists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceBlobRequest) Reset() {
+	*x = ReplaceBlobRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceBlobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceBlobRequest) ProtoMessage() {}
+
+func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
+func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *ReplaceBlobRequest) GetBlob() *Blob {
+	if x != nil {
+		return x.Blob
+	}
+	return nil
+}
+
+func (x *ReplaceBlobRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type ReplaceBlobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Blob          *Blob                  `protobuf:"bytes,1,opt,name=blob,proto3" json:"blob,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceBlobResponse) Reset() {
+	*x = ReplaceBlobResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceBlobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceBlobResponse) ProtoMessage() {}
+
+func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
+func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *ReplaceBlobResponse) GetBlob() *Blob {
+	if x != nil {
+		return x.Blob
+	}
+	return nil
+}
+
 type ListBlobsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -7437,7 +7536,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7449,7 +7548,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7462,7 +7561,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -7488,7 +7587,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7500,7 +7599,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7513,7 +7612,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -7533,7 +7632,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7545,7 +7644,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7558,7 +7657,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -7583,7 +7682,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7595,7 +7694,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7608,7 +7707,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 type TaskBlobsRequest struct {
@@ -7621,7 +7720,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7633,7 +7732,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7646,7 +7745,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -7672,7 +7771,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7684,7 +7783,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7697,12 +7796,187 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
 	if x != nil {
 		return x.Blobs
+	}
+	return nil
+}
+
+// Change is one step of a CheckChangesRequest. Exactly one field is set.
+type Change struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CreateNetwork *CreateNetworkRequest  `protobuf:"bytes,1,opt,name=create_network,json=createNetwork,proto3" json:"create_network,omitempty"`
+	CreateBlob    *Blob                  `protobuf:"bytes,2,opt,name=create_blob,json=createBlob,proto3" json:"create_blob,omitempty"`
+	ReplaceBlob   *Blob                  `protobuf:"bytes,3,opt,name=replace_blob,json=replaceBlob,proto3" json:"replace_blob,omitempty"` // later changes can name this version by its id
+	CreateService *ServiceSpec           `protobuf:"bytes,4,opt,name=create_service,json=createService,proto3" json:"create_service,omitempty"`
+	UpdateService *ServiceSpec           `protobuf:"bytes,5,opt,name=update_service,json=updateService,proto3" json:"update_service,omitempty"` // the service of that name
+	RemoveService string                 `protobuf:"bytes,6,opt,name=remove_service,json=removeService,proto3" json:"remove_service,omitempty"` // ID or name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Change) Reset() {
+	*x = Change{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Change) ProtoMessage() {}
+
+func (x *Change) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Change.ProtoReflect.Descriptor instead.
+func (*Change) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
+	if x != nil {
+		return x.CreateNetwork
+	}
+	return nil
+}
+
+func (x *Change) GetCreateBlob() *Blob {
+	if x != nil {
+		return x.CreateBlob
+	}
+	return nil
+}
+
+func (x *Change) GetReplaceBlob() *Blob {
+	if x != nil {
+		return x.ReplaceBlob
+	}
+	return nil
+}
+
+func (x *Change) GetCreateService() *ServiceSpec {
+	if x != nil {
+		return x.CreateService
+	}
+	return nil
+}
+
+func (x *Change) GetUpdateService() *ServiceSpec {
+	if x != nil {
+		return x.UpdateService
+	}
+	return nil
+}
+
+func (x *Change) GetRemoveService() string {
+	if x != nil {
+		return x.RemoveService
+	}
+	return ""
+}
+
+// CheckChangesRequest lists changes in the order in which they would be made. Each is judged after
+// the accepted ones before it, as if the tasks of removed services had ended.
+type CheckChangesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Changes       []*Change              `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckChangesRequest) Reset() {
+	*x = CheckChangesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckChangesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckChangesRequest) ProtoMessage() {}
+
+func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
+func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *CheckChangesRequest) GetChanges() []*Change {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+type CheckChangesResponse struct {
+	state         protoimpl.MessageState         `protogen:"open.v1"`
+	Results       []*CheckChangesResponse_Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"` // one for each change
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckChangesResponse) Reset() {
+	*x = CheckChangesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckChangesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckChangesResponse) ProtoMessage() {}
+
+func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
+func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
+	if x != nil {
+		return x.Results
 	}
 	return nil
 }
@@ -7719,7 +7993,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7731,7 +8005,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7744,7 +8018,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -7801,7 +8075,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7813,7 +8087,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7826,7 +8100,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -7940,7 +8214,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7952,7 +8226,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7965,7 +8239,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -8007,7 +8281,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8019,7 +8293,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8032,7 +8306,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -8106,7 +8380,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8118,7 +8392,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8131,7 +8405,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -8355,7 +8629,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8367,7 +8641,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8380,7 +8654,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *HeldImage) GetName() string {
@@ -8414,7 +8688,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8426,7 +8700,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8439,7 +8713,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -8466,7 +8740,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8478,7 +8752,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8491,7 +8765,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -8517,7 +8791,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8529,7 +8803,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8542,7 +8816,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -8564,7 +8838,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8576,7 +8850,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8589,7 +8863,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -8627,7 +8901,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8639,7 +8913,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8652,7 +8926,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -8705,7 +8979,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8717,7 +8991,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8730,7 +9004,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -8797,7 +9071,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8809,7 +9083,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8822,7 +9096,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -8934,7 +9208,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8946,7 +9220,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8959,7 +9233,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -9014,7 +9288,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9026,7 +9300,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9039,7 +9313,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -9069,7 +9343,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9081,7 +9355,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9094,7 +9368,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -9145,7 +9419,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9431,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9444,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -9217,7 +9491,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9229,7 +9503,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9242,7 +9516,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -9266,7 +9540,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9278,7 +9552,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9291,7 +9565,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -9347,7 +9621,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9359,7 +9633,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9372,7 +9646,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -9405,7 +9679,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9417,7 +9691,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9430,7 +9704,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -9449,7 +9723,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9461,7 +9735,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9474,7 +9748,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -9492,7 +9766,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9504,7 +9778,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9517,7 +9791,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 type FlowsResponse struct {
@@ -9530,7 +9804,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9542,7 +9816,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9555,7 +9829,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -9588,7 +9862,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9600,7 +9874,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9613,7 +9887,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -9683,7 +9957,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9695,7 +9969,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9708,7 +9982,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -9788,7 +10062,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9800,7 +10074,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9813,7 +10087,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -9872,7 +10146,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9884,7 +10158,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9897,7 +10171,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -9999,7 +10273,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10011,7 +10285,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10024,7 +10298,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 type TasksResponse struct {
@@ -10036,7 +10310,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10048,7 +10322,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10061,7 +10335,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -10081,7 +10355,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10093,7 +10367,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10106,7 +10380,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -10134,7 +10408,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10146,7 +10420,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10159,7 +10433,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -10192,7 +10466,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10204,7 +10478,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10217,7 +10491,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -10238,7 +10512,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10250,7 +10524,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10263,7 +10537,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -10303,7 +10577,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10315,7 +10589,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10328,7 +10602,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -10427,7 +10701,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10439,7 +10713,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10452,7 +10726,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -10477,7 +10751,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10489,7 +10763,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10502,7 +10776,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 type ExecResponse struct {
@@ -10519,7 +10793,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10531,7 +10805,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10544,7 +10818,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -10616,7 +10890,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10628,7 +10902,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10641,7 +10915,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -10694,7 +10968,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10706,7 +10980,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10719,7 +10993,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -10783,7 +11057,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10795,7 +11069,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10808,7 +11082,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CopySource) GetPath() string {
@@ -10846,7 +11120,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10858,7 +11132,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10871,7 +11145,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -10945,7 +11219,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10957,7 +11231,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10970,7 +11244,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -11054,7 +11328,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11066,7 +11340,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11079,7 +11353,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -11104,7 +11378,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11116,7 +11390,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11129,7 +11403,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 type PauseRequest struct {
@@ -11142,7 +11416,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11154,7 +11428,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11167,7 +11441,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -11192,7 +11466,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11204,7 +11478,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11217,7 +11491,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 type LimitRequest struct {
@@ -11230,7 +11504,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11242,7 +11516,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11255,7 +11529,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -11280,7 +11554,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11292,7 +11566,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11305,7 +11579,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 type ChangesRequest struct {
@@ -11317,7 +11591,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11329,7 +11603,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11342,7 +11616,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -11361,7 +11635,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11373,7 +11647,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11386,7 +11660,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -11405,7 +11679,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11417,7 +11691,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11430,7 +11704,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -11449,7 +11723,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11461,7 +11735,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11474,7 +11748,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -11498,7 +11772,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11510,7 +11784,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11523,7 +11797,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -11577,7 +11851,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11589,7 +11863,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11602,7 +11876,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -11622,7 +11896,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11634,7 +11908,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11647,7 +11921,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -11673,7 +11947,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11685,7 +11959,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11698,7 +11972,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -11717,7 +11991,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11729,7 +12003,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11742,7 +12016,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -11761,7 +12035,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11773,7 +12047,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11786,7 +12060,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -11804,7 +12078,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11816,7 +12090,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11829,7 +12103,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 type SaveSnapshotResponse struct {
@@ -11841,7 +12115,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11853,7 +12127,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11866,7 +12140,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -11891,7 +12165,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11903,7 +12177,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11916,7 +12190,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Image) GetName() string {
@@ -11976,7 +12250,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11988,7 +12262,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12001,7 +12275,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 type ImageListResponse struct {
@@ -12014,7 +12288,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12026,7 +12300,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12039,7 +12313,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -12067,7 +12341,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12079,7 +12353,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12092,7 +12366,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -12128,7 +12402,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12140,7 +12414,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12153,7 +12427,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -12197,7 +12471,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12209,7 +12483,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12222,7 +12496,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -12263,7 +12537,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12275,7 +12549,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12288,7 +12562,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -12316,7 +12590,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12328,7 +12602,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12341,7 +12615,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -12375,7 +12649,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12387,7 +12661,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12400,7 +12674,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -12426,7 +12700,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12438,7 +12712,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12451,7 +12725,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -12471,7 +12745,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12483,7 +12757,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12496,7 +12770,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -12523,7 +12797,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12535,7 +12809,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12548,7 +12822,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -12575,7 +12849,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12587,7 +12861,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12600,7 +12874,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -12626,7 +12900,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12638,7 +12912,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12651,7 +12925,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -12671,7 +12945,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12683,7 +12957,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12696,7 +12970,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -12723,7 +12997,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12735,7 +13009,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12748,7 +13022,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -12774,7 +13048,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12786,7 +13060,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12799,7 +13073,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -12820,7 +13094,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12832,7 +13106,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12845,7 +13119,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -12870,7 +13144,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12882,7 +13156,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12895,7 +13169,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 type ImageSaveRequest struct {
@@ -12907,7 +13181,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12919,7 +13193,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12932,7 +13206,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -12951,7 +13225,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12963,7 +13237,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12976,7 +13250,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -12998,7 +13272,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13010,7 +13284,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13023,7 +13297,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -13067,7 +13341,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13079,7 +13353,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13092,7 +13366,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -13141,7 +13415,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13153,7 +13427,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13166,7 +13440,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -13205,7 +13479,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13217,7 +13491,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13230,7 +13504,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Volume) GetName() string {
@@ -13290,7 +13564,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13302,7 +13576,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13315,7 +13589,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 type VolumeListResponse struct {
@@ -13328,7 +13602,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13614,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13627,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -13381,7 +13655,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13393,7 +13667,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13406,7 +13680,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -13439,7 +13713,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13451,7 +13725,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13464,7 +13738,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -13484,7 +13758,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13496,7 +13770,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13509,7 +13783,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -13534,7 +13808,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13546,7 +13820,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13559,7 +13833,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 type VolumeExportRequest struct {
@@ -13571,7 +13845,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13583,7 +13857,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13596,7 +13870,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -13615,7 +13889,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13627,7 +13901,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13640,7 +13914,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -13660,7 +13934,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13672,7 +13946,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13685,7 +13959,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -13710,7 +13984,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13722,7 +13996,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13735,7 +14009,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 type VolumeReadRequest struct {
@@ -13751,7 +14025,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13763,7 +14037,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13776,7 +14050,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -13824,7 +14098,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13836,7 +14110,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13849,7 +14123,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -13878,7 +14152,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13890,7 +14164,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13903,7 +14177,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -13937,7 +14211,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13949,7 +14223,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13962,7 +14236,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -13980,7 +14254,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13992,7 +14266,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14005,7 +14279,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 type InfoRequest struct {
@@ -14016,7 +14290,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14028,7 +14302,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14041,7 +14315,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 type InfoResponse struct {
@@ -14077,7 +14351,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14089,7 +14363,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14102,7 +14376,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -14290,7 +14564,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14302,7 +14576,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14315,7 +14589,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -14396,7 +14670,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14408,7 +14682,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14421,7 +14695,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -14487,7 +14761,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14499,7 +14773,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14512,7 +14786,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -14567,7 +14841,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14579,7 +14853,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14592,7 +14866,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -14618,7 +14892,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14630,7 +14904,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14643,7 +14917,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -14661,7 +14935,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14673,7 +14947,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14686,7 +14960,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 type DoctorRequest struct {
@@ -14697,7 +14971,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14709,7 +14983,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14722,7 +14996,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 type DoctorResponse struct {
@@ -14735,7 +15009,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14747,7 +15021,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14760,7 +15034,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -14789,7 +15063,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14801,7 +15075,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14845,6 +15119,66 @@ func (x *ShowCAResponse_Root) GetEndMs() int64 {
 	return 0
 }
 
+type CheckChangesResponse_Result struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Code          uint32                 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"` // with which the change would be refused; 0: it would be made
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	ReplacesTasks bool                   `protobuf:"varint,3,opt,name=replaces_tasks,json=replacesTasks,proto3" json:"replaces_tasks,omitempty"` // of update_service
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckChangesResponse_Result) Reset() {
+	*x = CheckChangesResponse_Result{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckChangesResponse_Result) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckChangesResponse_Result) ProtoMessage() {}
+
+func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
+func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112, 0}
+}
+
+func (x *CheckChangesResponse_Result) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *CheckChangesResponse_Result) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *CheckChangesResponse_Result) GetReplacesTasks() bool {
+	if x != nil {
+		return x.ReplacesTasks
+	}
+	return false
+}
+
 type AssignmentsResponse_Hosts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID
@@ -14855,7 +15189,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14867,7 +15201,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14880,7 +15214,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -14907,7 +15241,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14919,7 +15253,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14932,7 +15266,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117, 2}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -14965,7 +15299,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14977,7 +15311,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14990,7 +15324,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -15058,7 +15392,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15070,7 +15404,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15083,7 +15417,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 0}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -15135,7 +15469,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15147,7 +15481,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15160,7 +15494,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -15213,7 +15547,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15225,7 +15559,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15238,7 +15572,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -15302,7 +15636,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15314,7 +15648,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15327,7 +15661,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -15384,7 +15718,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15396,7 +15730,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15409,7 +15743,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -15545,7 +15879,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15557,7 +15891,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15570,7 +15904,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -15612,7 +15946,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15624,7 +15958,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15637,7 +15971,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -15674,7 +16008,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15686,7 +16020,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15699,7 +16033,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -15759,7 +16093,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15771,7 +16105,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15784,7 +16118,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -15895,7 +16229,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15907,7 +16241,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15920,7 +16254,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -15951,7 +16285,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15963,7 +16297,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15976,7 +16310,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -16031,7 +16365,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16043,7 +16377,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16056,7 +16390,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -16085,7 +16419,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16097,7 +16431,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16110,7 +16444,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -16156,7 +16490,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16168,7 +16502,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16181,7 +16515,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -16913,6 +17247,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
 	"\x12UpdateBlobResponse\x12\"\n" +
+	"\x04blob\x18\x01 \x01(\v2\x0e.shoal.v1.BlobR\x04blob\"Q\n" +
+	"\x12ReplaceBlobRequest\x12\"\n" +
+	"\x04blob\x18\x01 \x01(\v2\x0e.shoal.v1.BlobR\x04blob\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"9\n" +
+	"\x13ReplaceBlobResponse\x12\"\n" +
 	"\x04blob\x18\x01 \x01(\v2\x0e.shoal.v1.BlobR\x04blob\":\n" +
 	"\x10ListBlobsRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
@@ -16927,7 +17266,23 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"9\n" +
 	"\x11TaskBlobsResponse\x12$\n" +
-	"\x05blobs\x18\x01 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\"a\n" +
+	"\x05blobs\x18\x01 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\"\xd6\x02\n" +
+	"\x06Change\x12E\n" +
+	"\x0ecreate_network\x18\x01 \x01(\v2\x1e.shoal.v1.CreateNetworkRequestR\rcreateNetwork\x12/\n" +
+	"\vcreate_blob\x18\x02 \x01(\v2\x0e.shoal.v1.BlobR\n" +
+	"createBlob\x121\n" +
+	"\freplace_blob\x18\x03 \x01(\v2\x0e.shoal.v1.BlobR\vreplaceBlob\x12<\n" +
+	"\x0ecreate_service\x18\x04 \x01(\v2\x15.shoal.v1.ServiceSpecR\rcreateService\x12<\n" +
+	"\x0eupdate_service\x18\x05 \x01(\v2\x15.shoal.v1.ServiceSpecR\rupdateService\x12%\n" +
+	"\x0eremove_service\x18\x06 \x01(\tR\rremoveService\"A\n" +
+	"\x13CheckChangesRequest\x12*\n" +
+	"\achanges\x18\x01 \x03(\v2\x10.shoal.v1.ChangeR\achanges\"\xb2\x01\n" +
+	"\x14CheckChangesResponse\x12?\n" +
+	"\aresults\x18\x01 \x03(\v2%.shoal.v1.CheckChangesResponse.ResultR\aresults\x1aY\n" +
+	"\x06Result\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\rR\x04code\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12%\n" +
+	"\x0ereplaces_tasks\x18\x03 \x01(\bR\rreplacesTasks\"a\n" +
 	"\x12AssignmentsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
@@ -17593,7 +17948,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xd3\x1b\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xee\x1c\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -17616,14 +17971,16 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"CreateBlob\x12\x1b.shoal.v1.CreateBlobRequest\x1a\x1c.shoal.v1.CreateBlobResponse\x12G\n" +
 	"\n" +
-	"UpdateBlob\x12\x1b.shoal.v1.UpdateBlobRequest\x1a\x1c.shoal.v1.UpdateBlobResponse\x12D\n" +
+	"UpdateBlob\x12\x1b.shoal.v1.UpdateBlobRequest\x1a\x1c.shoal.v1.UpdateBlobResponse\x12J\n" +
+	"\vReplaceBlob\x12\x1c.shoal.v1.ReplaceBlobRequest\x1a\x1d.shoal.v1.ReplaceBlobResponse\x12D\n" +
 	"\tListBlobs\x12\x1a.shoal.v1.ListBlobsRequest\x1a\x1b.shoal.v1.ListBlobsResponse\x12G\n" +
 	"\n" +
 	"RemoveBlob\x12\x1b.shoal.v1.RemoveBlobRequest\x1a\x1c.shoal.v1.RemoveBlobResponse\x12D\n" +
 	"\tTaskBlobs\x12\x1a.shoal.v1.TaskBlobsRequest\x1a\x1b.shoal.v1.TaskBlobsResponse\x12J\n" +
 	"\vListVolumes\x12\x1c.shoal.v1.ListVolumesRequest\x1a\x1d.shoal.v1.ListVolumesResponse\x12G\n" +
 	"\n" +
-	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12D\n" +
+	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12M\n" +
+	"\fCheckChanges\x12\x1d.shoal.v1.CheckChangesRequest\x1a\x1e.shoal.v1.CheckChangesResponse\x12D\n" +
 	"\tListNodes\x12\x1a.shoal.v1.ListNodesRequest\x1a\x1b.shoal.v1.ListNodesResponse\x12G\n" +
 	"\n" +
 	"UpdateNode\x12\x1b.shoal.v1.UpdateNodeRequest\x1a\x1c.shoal.v1.UpdateNodeResponse\x12G\n" +
@@ -17715,7 +18072,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 260)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 266)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -17820,170 +18177,176 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*CreateBlobResponse)(nil),          // 100: shoal.v1.CreateBlobResponse
 	(*UpdateBlobRequest)(nil),           // 101: shoal.v1.UpdateBlobRequest
 	(*UpdateBlobResponse)(nil),          // 102: shoal.v1.UpdateBlobResponse
-	(*ListBlobsRequest)(nil),            // 103: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),           // 104: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),           // 105: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),          // 106: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),            // 107: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),           // 108: shoal.v1.TaskBlobsResponse
-	(*AssignmentsRequest)(nil),          // 109: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),         // 110: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                       // 111: shoal.v1.Trust
-	(*GossipKey)(nil),                   // 112: shoal.v1.GossipKey
-	(*ReportRequest)(nil),               // 113: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                   // 114: shoal.v1.HeldImage
-	(*ReportResponse)(nil),              // 115: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),       // 116: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),      // 117: shoal.v1.CheckEndpointsResponse
-	(*FindImageRequest)(nil),            // 118: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),           // 119: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                  // 120: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                  // 121: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),               // 122: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),          // 123: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),         // 124: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),           // 125: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),          // 126: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),          // 127: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),         // 128: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),             // 129: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),            // 130: shoal.v1.RequestsResponse
-	(*FlowsRequest)(nil),                // 131: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 132: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 133: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 134: shoal.v1.TraceRequest
-	(*TraceTunnel)(nil),                 // 135: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 136: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 137: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 138: shoal.v1.TasksResponse
-	(*StatsRequest)(nil),                // 139: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 140: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 141: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 142: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 143: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 144: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 145: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 146: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 147: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 148: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 149: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 150: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 151: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 152: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 153: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 154: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 155: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 156: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 157: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 158: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 159: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 160: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 161: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 162: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 163: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 164: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 165: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 166: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 167: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 168: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 169: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 170: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 171: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 172: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 173: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 174: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 175: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 176: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 177: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 178: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 179: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 180: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 181: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 182: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 183: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 184: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 185: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 186: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 187: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 188: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 189: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 190: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 191: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 192: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 193: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 194: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 195: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 196: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 197: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 198: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 199: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 200: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 201: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 202: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 203: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 204: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),           // 205: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),          // 206: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),      // 207: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 208: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 209: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 210: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 211: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 212: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 213: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 214: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 215: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 216: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 217: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 218: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 219: shoal.v1.DoctorResponse
-	nil,                                 // 220: shoal.v1.Network.LabelsEntry
-	nil,                                 // 221: shoal.v1.Network.OptionsEntry
-	nil,                                 // 222: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 223: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 224: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 225: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 226: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 227: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 228: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 229: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 230: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 231: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 232: shoal.v1.Event.AttributesEntry
-	nil,                                 // 233: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 234: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 235: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 236: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*AssignmentsResponse_Hosts)(nil),   // 237: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 238: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 239: shoal.v1.ReportRequest.EngineLabelsEntry
-	(*ReportRequest_Fault)(nil),         // 240: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 241: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 242: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 243: shoal.v1.SyncVolumesRequest.Step
-	(*RequestsResponse_Minute)(nil),     // 244: shoal.v1.RequestsResponse.Minute
-	(*TraceResponse_Step)(nil),          // 245: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 246: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 247: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 248: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 249: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 250: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 251: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 252: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 253: shoal.v1.ChangesResponse.Change
-	nil,                                 // 254: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 255: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 256: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 257: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 258: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 259: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 260: shoal.v1.DoctorResponse.Object
+	(*ReplaceBlobRequest)(nil),          // 103: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),         // 104: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),            // 105: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),           // 106: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),           // 107: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),          // 108: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),            // 109: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),           // 110: shoal.v1.TaskBlobsResponse
+	(*Change)(nil),                      // 111: shoal.v1.Change
+	(*CheckChangesRequest)(nil),         // 112: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),        // 113: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),          // 114: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),         // 115: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                       // 116: shoal.v1.Trust
+	(*GossipKey)(nil),                   // 117: shoal.v1.GossipKey
+	(*ReportRequest)(nil),               // 118: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                   // 119: shoal.v1.HeldImage
+	(*ReportResponse)(nil),              // 120: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),       // 121: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),      // 122: shoal.v1.CheckEndpointsResponse
+	(*FindImageRequest)(nil),            // 123: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),           // 124: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                  // 125: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                  // 126: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),               // 127: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),          // 128: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),         // 129: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),           // 130: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),          // 131: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),          // 132: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),         // 133: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),             // 134: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),            // 135: shoal.v1.RequestsResponse
+	(*FlowsRequest)(nil),                // 136: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),               // 137: shoal.v1.FlowsResponse
+	(*Flow)(nil),                        // 138: shoal.v1.Flow
+	(*TraceRequest)(nil),                // 139: shoal.v1.TraceRequest
+	(*TraceTunnel)(nil),                 // 140: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),               // 141: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                // 142: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),               // 143: shoal.v1.TasksResponse
+	(*StatsRequest)(nil),                // 144: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),               // 145: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),               // 146: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),              // 147: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                 // 148: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),               // 149: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),              // 150: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                // 151: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                 // 152: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                // 153: shoal.v1.LogsResponse
+	(*CopySource)(nil),                  // 154: shoal.v1.CopySource
+	(*CopyRequest)(nil),                 // 155: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                // 156: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                 // 157: shoal.v1.KillRequest
+	(*KillResponse)(nil),                // 158: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                // 159: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),               // 160: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                // 161: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),               // 162: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),              // 163: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),             // 164: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),               // 165: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),              // 166: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),               // 167: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),              // 168: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                  // 169: shoal.v1.TopRequest
+	(*TopResponse)(nil),                 // 170: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                 // 171: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                // 172: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),         // 173: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 174: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                       // 175: shoal.v1.Image
+	(*ImageListRequest)(nil),            // 176: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),           // 177: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),            // 178: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),           // 179: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),               // 180: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),            // 181: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),           // 182: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),         // 183: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),        // 184: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),          // 185: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),           // 186: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),         // 187: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),         // 188: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),        // 189: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),            // 190: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),           // 191: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),             // 192: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),            // 193: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),            // 194: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),           // 195: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),           // 196: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),            // 197: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),           // 198: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                      // 199: shoal.v1.Volume
+	(*VolumeListRequest)(nil),           // 200: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),          // 201: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),         // 202: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),        // 203: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),         // 204: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),        // 205: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),         // 206: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),        // 207: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),         // 208: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),        // 209: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),           // 210: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),          // 211: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),      // 212: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),               // 213: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),              // 214: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                 // 215: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                // 216: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                 // 217: shoal.v1.InitRequest
+	(*InitResponse)(nil),                // 218: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                 // 219: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                // 220: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                // 221: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),               // 222: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),               // 223: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),              // 224: shoal.v1.DoctorResponse
+	nil,                                 // 225: shoal.v1.Network.LabelsEntry
+	nil,                                 // 226: shoal.v1.Network.OptionsEntry
+	nil,                                 // 227: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                 // 228: shoal.v1.Blob.LabelsEntry
+	nil,                                 // 229: shoal.v1.Container.SysctlsEntry
+	nil,                                 // 230: shoal.v1.Mount.LabelsEntry
+	nil,                                 // 231: shoal.v1.Mount.DriverOptsEntry
+	nil,                                 // 232: shoal.v1.ServiceSpec.LabelsEntry
+	nil,                                 // 233: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 234: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 235: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 236: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 237: shoal.v1.Event.AttributesEntry
+	nil,                                 // 238: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 239: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 240: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 241: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 242: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 243: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 244: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 245: shoal.v1.ReportRequest.EngineLabelsEntry
+	(*ReportRequest_Fault)(nil),         // 246: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 247: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 248: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 249: shoal.v1.SyncVolumesRequest.Step
+	(*RequestsResponse_Minute)(nil),     // 250: shoal.v1.RequestsResponse.Minute
+	(*TraceResponse_Step)(nil),          // 251: shoal.v1.TraceResponse.Step
+	(*StatsResponse_Task)(nil),          // 252: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 253: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 254: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 255: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 256: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 257: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 258: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 259: shoal.v1.ChangesResponse.Change
+	nil,                                 // 260: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 261: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 262: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 263: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 264: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 265: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 266: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	220, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	221, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	225, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	226, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
 	5,   // 2: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	222, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	227, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 4: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 5: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 6: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -17991,12 +18354,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 8: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 9: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 10: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	223, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	228, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 12: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	224, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	225, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	226, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	227, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	229, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	230, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	231, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	232, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 17: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 18: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 19: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -18015,11 +18378,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	16,  // 32: shoal.v1.Task.ports:type_name -> shoal.v1.Port
 	23,  // 33: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	26,  // 34: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	228, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	229, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	233, // 35: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	234, // 36: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 37: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	230, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	231, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	235, // 38: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	236, // 39: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
 	1,   // 40: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 41: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	27,  // 42: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
@@ -18028,7 +18391,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	22,  // 45: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
 	22,  // 46: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	27,  // 47: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	232, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	237, // 48: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	17,  // 49: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	22,  // 50: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
 	17,  // 51: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
@@ -18054,277 +18417,290 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	60,  // 71: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	62,  // 72: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	27,  // 73: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	233, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	238, // 74: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 75: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	27,  // 76: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	28,  // 77: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	234, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	239, // 78: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	28,  // 79: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	28,  // 80: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	29,  // 81: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
 	28,  // 82: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	28,  // 83: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
 	81,  // 84: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	111, // 85: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	116, // 85: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
 	84,  // 86: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
 	81,  // 87: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	84,  // 88: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	28,  // 89: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	235, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	235, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	240, // 90: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	240, // 91: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 92: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 93: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	236, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	241, // 94: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 95: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 96: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 97: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	27,  // 98: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 99: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	22,  // 100: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	28,  // 101: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	29,  // 102: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	111, // 103: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	237, // 104: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	112, // 105: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 106: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	238, // 107: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	240, // 108: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	239, // 109: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 110: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	114, // 111: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	241, // 112: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	120, // 113: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	121, // 114: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	122, // 115: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	242, // 116: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	121, // 117: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	120, // 118: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	243, // 119: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	121, // 120: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	244, // 121: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	133, // 122: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	135, // 123: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	245, // 124: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	135, // 125: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	27,  // 126: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	246, // 127: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	247, // 128: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	249, // 129: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	250, // 130: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	251, // 131: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	252, // 132: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	149, // 133: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 134: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	253, // 135: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	25,  // 136: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	170, // 137: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	175, // 138: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	175, // 139: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	170, // 140: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	254, // 141: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	255, // 142: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	194, // 143: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	256, // 144: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	257, // 145: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	194, // 146: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	258, // 147: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	28,  // 148: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 149: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 150: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	28,  // 151: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	259, // 152: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	260, // 153: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	25,  // 154: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	248, // 155: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	149, // 156: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 157: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	30,  // 158: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	32,  // 159: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	34,  // 160: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	36,  // 161: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	38,  // 162: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	44,  // 163: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	46,  // 164: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	48,  // 165: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	50,  // 166: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	52,  // 167: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	54,  // 168: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	56,  // 169: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	58,  // 170: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	60,  // 171: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	62,  // 172: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	99,  // 173: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	101, // 174: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	103, // 175: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	105, // 176: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	107, // 177: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	123, // 178: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	125, // 179: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	73,  // 180: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	75,  // 181: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	77,  // 182: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	42,  // 183: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	40,  // 184: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	87,  // 185: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	89,  // 186: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	91,  // 187: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	95,  // 188: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 189: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	93,  // 190: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	168, // 191: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	82,  // 192: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	85,  // 193: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	79,  // 194: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	97,  // 195: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	109, // 196: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	113, // 197: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	116, // 198: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	118, // 199: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	127, // 200: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	63,  // 201: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	65,  // 202: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	67,  // 203: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	69,  // 204: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	171, // 205: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	173, // 206: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	176, // 207: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	178, // 208: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	180, // 209: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	181, // 210: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	183, // 211: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	185, // 212: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	187, // 213: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	189, // 214: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	191, // 215: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	192, // 216: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	195, // 217: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	197, // 218: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	199, // 219: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	201, // 220: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	203, // 221: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	205, // 222: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	143, // 223: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	144, // 224: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	150, // 225: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	147, // 226: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	166, // 227: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	152, // 228: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	154, // 229: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	156, // 230: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	158, // 231: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	160, // 232: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	162, // 233: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	164, // 234: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	137, // 235: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	139, // 236: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	141, // 237: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	134, // 238: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	131, // 239: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	129, // 240: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	218, // 241: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	210, // 242: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	212, // 243: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	214, // 244: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	216, // 245: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	218, // 246: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	208, // 247: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	207, // 248: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	31,  // 249: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	33,  // 250: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	35,  // 251: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	37,  // 252: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	39,  // 253: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	45,  // 254: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	47,  // 255: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	49,  // 256: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	51,  // 257: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	53,  // 258: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	55,  // 259: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	57,  // 260: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	59,  // 261: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	61,  // 262: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	72,  // 263: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	100, // 264: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	102, // 265: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	104, // 266: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	106, // 267: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	108, // 268: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	124, // 269: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	126, // 270: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	74,  // 271: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	76,  // 272: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	78,  // 273: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	43,  // 274: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	41,  // 275: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	88,  // 276: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	90,  // 277: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	92,  // 278: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	96,  // 279: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 280: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	94,  // 281: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	169, // 282: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	83,  // 283: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	86,  // 284: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	80,  // 285: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	98,  // 286: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	110, // 287: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	115, // 288: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	117, // 289: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	119, // 290: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	128, // 291: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	64,  // 292: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	66,  // 293: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	68,  // 294: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	70,  // 295: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	172, // 296: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	174, // 297: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	177, // 298: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	179, // 299: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	182, // 300: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	182, // 301: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	184, // 302: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	186, // 303: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	188, // 304: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	190, // 305: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	174, // 306: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	193, // 307: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	196, // 308: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	198, // 309: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	200, // 310: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	202, // 311: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	204, // 312: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	206, // 313: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	146, // 314: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	145, // 315: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	151, // 316: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	148, // 317: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	167, // 318: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	153, // 319: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	155, // 320: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	157, // 321: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	159, // 322: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	161, // 323: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	163, // 324: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	165, // 325: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	138, // 326: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	140, // 327: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	142, // 328: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	136, // 329: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	132, // 330: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	130, // 331: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	219, // 332: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	211, // 333: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	213, // 334: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	215, // 335: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	217, // 336: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	219, // 337: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	209, // 338: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	213, // 339: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	249, // [249:340] is the sub-list for method output_type
-	158, // [158:249] is the sub-list for method input_type
-	158, // [158:158] is the sub-list for extension type_name
-	158, // [158:158] is the sub-list for extension extendee
-	0,   // [0:158] is the sub-list for field type_name
+	11,  // 96: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 97: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 98: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 99: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	30,  // 100: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 101: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 102: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 103: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 104: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	111, // 105: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	242, // 106: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	27,  // 107: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 108: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	22,  // 109: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	28,  // 110: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	29,  // 111: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	116, // 112: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	243, // 113: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	117, // 114: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 115: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	244, // 116: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	246, // 117: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	245, // 118: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 119: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	119, // 120: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	247, // 121: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	125, // 122: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	126, // 123: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	127, // 124: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	248, // 125: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	126, // 126: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	125, // 127: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	249, // 128: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	126, // 129: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	250, // 130: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	138, // 131: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	140, // 132: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	251, // 133: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	140, // 134: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	27,  // 135: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	252, // 136: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	253, // 137: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	255, // 138: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	256, // 139: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	257, // 140: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	258, // 141: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	154, // 142: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 143: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	259, // 144: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	25,  // 145: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	175, // 146: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	180, // 147: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	180, // 148: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	175, // 149: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	260, // 150: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	261, // 151: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	199, // 152: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	262, // 153: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	263, // 154: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	199, // 155: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	264, // 156: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	28,  // 157: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 158: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 159: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	28,  // 160: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	265, // 161: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	266, // 162: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	25,  // 163: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	254, // 164: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	154, // 165: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 166: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	30,  // 167: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	32,  // 168: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	34,  // 169: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	36,  // 170: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	38,  // 171: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	44,  // 172: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	46,  // 173: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	48,  // 174: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	50,  // 175: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	52,  // 176: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	54,  // 177: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	56,  // 178: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	58,  // 179: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	60,  // 180: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	62,  // 181: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	99,  // 182: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	101, // 183: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	103, // 184: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	105, // 185: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	107, // 186: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	109, // 187: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	128, // 188: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	130, // 189: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	112, // 190: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	73,  // 191: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	75,  // 192: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	77,  // 193: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	42,  // 194: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	40,  // 195: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	87,  // 196: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	89,  // 197: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	91,  // 198: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	95,  // 199: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 200: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	93,  // 201: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	173, // 202: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 203: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	85,  // 204: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	79,  // 205: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	97,  // 206: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	114, // 207: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	118, // 208: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	121, // 209: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	123, // 210: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	132, // 211: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	63,  // 212: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	65,  // 213: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	67,  // 214: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	69,  // 215: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	176, // 216: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	178, // 217: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	181, // 218: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	183, // 219: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	185, // 220: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	186, // 221: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	188, // 222: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	190, // 223: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	192, // 224: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	194, // 225: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	196, // 226: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	197, // 227: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	200, // 228: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	202, // 229: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	204, // 230: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	206, // 231: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	208, // 232: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	210, // 233: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	148, // 234: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	149, // 235: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	155, // 236: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	152, // 237: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	171, // 238: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	157, // 239: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	159, // 240: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	161, // 241: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	163, // 242: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	165, // 243: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	167, // 244: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	169, // 245: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	142, // 246: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	144, // 247: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	146, // 248: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	139, // 249: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	136, // 250: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	134, // 251: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	223, // 252: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	215, // 253: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	217, // 254: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	219, // 255: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	221, // 256: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	223, // 257: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	213, // 258: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	212, // 259: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	31,  // 260: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	33,  // 261: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	35,  // 262: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	37,  // 263: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	39,  // 264: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	45,  // 265: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	47,  // 266: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	49,  // 267: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	51,  // 268: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	53,  // 269: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	55,  // 270: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	57,  // 271: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	59,  // 272: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	61,  // 273: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	72,  // 274: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	100, // 275: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	102, // 276: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	104, // 277: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	106, // 278: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	108, // 279: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	110, // 280: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	129, // 281: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	131, // 282: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	113, // 283: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	74,  // 284: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	76,  // 285: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	78,  // 286: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	43,  // 287: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	41,  // 288: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	88,  // 289: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	90,  // 290: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	92,  // 291: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	96,  // 292: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 293: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	94,  // 294: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	174, // 295: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 296: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	86,  // 297: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	80,  // 298: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	98,  // 299: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	115, // 300: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	120, // 301: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	122, // 302: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	124, // 303: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	133, // 304: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	64,  // 305: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	66,  // 306: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	68,  // 307: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	70,  // 308: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	177, // 309: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	179, // 310: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	182, // 311: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	184, // 312: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	187, // 313: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	187, // 314: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	189, // 315: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	191, // 316: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	193, // 317: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	195, // 318: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	179, // 319: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	198, // 320: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	201, // 321: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	203, // 322: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	205, // 323: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	207, // 324: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	209, // 325: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	211, // 326: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	151, // 327: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	150, // 328: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	156, // 329: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	153, // 330: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	172, // 331: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	158, // 332: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	160, // 333: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	162, // 334: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	164, // 335: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	166, // 336: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	168, // 337: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	170, // 338: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	143, // 339: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	145, // 340: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	147, // 341: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	141, // 342: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	137, // 343: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	135, // 344: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	224, // 345: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	216, // 346: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	218, // 347: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	220, // 348: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	222, // 349: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	224, // 350: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	214, // 351: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	218, // 352: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	260, // [260:353] is the sub-list for method output_type
+	167, // [167:260] is the sub-list for method input_type
+	167, // [167:167] is the sub-list for extension type_name
+	167, // [167:167] is the sub-list for extension extendee
+	0,   // [0:167] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -18344,38 +18720,38 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
 	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[109].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[142].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[114].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[147].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[145].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[149].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[154].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[155].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[245].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[251].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   260,
+			NumMessages:   266,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -84,6 +84,8 @@ const (
 	ControlCreateBlobProcedure = "/shoal.v1.Control/CreateBlob"
 	// ControlUpdateBlobProcedure is the fully-qualified name of the Control's UpdateBlob RPC.
 	ControlUpdateBlobProcedure = "/shoal.v1.Control/UpdateBlob"
+	// ControlReplaceBlobProcedure is the fully-qualified name of the Control's ReplaceBlob RPC.
+	ControlReplaceBlobProcedure = "/shoal.v1.Control/ReplaceBlob"
 	// ControlListBlobsProcedure is the fully-qualified name of the Control's ListBlobs RPC.
 	ControlListBlobsProcedure = "/shoal.v1.Control/ListBlobs"
 	// ControlRemoveBlobProcedure is the fully-qualified name of the Control's RemoveBlob RPC.
@@ -94,6 +96,8 @@ const (
 	ControlListVolumesProcedure = "/shoal.v1.Control/ListVolumes"
 	// ControlMoveVolumeProcedure is the fully-qualified name of the Control's MoveVolume RPC.
 	ControlMoveVolumeProcedure = "/shoal.v1.Control/MoveVolume"
+	// ControlCheckChangesProcedure is the fully-qualified name of the Control's CheckChanges RPC.
+	ControlCheckChangesProcedure = "/shoal.v1.Control/CheckChanges"
 	// ControlListNodesProcedure is the fully-qualified name of the Control's ListNodes RPC.
 	ControlListNodesProcedure = "/shoal.v1.Control/ListNodes"
 	// ControlUpdateNodeProcedure is the fully-qualified name of the Control's UpdateNode RPC.
@@ -258,6 +262,7 @@ type ControlClient interface {
 	// Of secrets and configs, by kind.
 	CreateBlob(context.Context, *connect.Request[v1.CreateBlobRequest]) (*connect.Response[v1.CreateBlobResponse], error)
 	UpdateBlob(context.Context, *connect.Request[v1.UpdateBlobRequest]) (*connect.Response[v1.UpdateBlobResponse], error)
+	ReplaceBlob(context.Context, *connect.Request[v1.ReplaceBlobRequest]) (*connect.Response[v1.ReplaceBlobResponse], error)
 	ListBlobs(context.Context, *connect.Request[v1.ListBlobsRequest]) (*connect.Response[v1.ListBlobsResponse], error)
 	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
 	// TaskBlobs gives a node what its tasks need.
@@ -266,6 +271,8 @@ type ControlClient interface {
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
+	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
+	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
 	UpdateNode(context.Context, *connect.Request[v1.UpdateNodeRequest]) (*connect.Response[v1.UpdateNodeResponse], error)
 	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
@@ -421,6 +428,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("UpdateBlob")),
 			connect.WithClientOptions(opts...),
 		),
+		replaceBlob: connect.NewClient[v1.ReplaceBlobRequest, v1.ReplaceBlobResponse](
+			httpClient,
+			baseURL+ControlReplaceBlobProcedure,
+			connect.WithSchema(controlMethods.ByName("ReplaceBlob")),
+			connect.WithClientOptions(opts...),
+		),
 		listBlobs: connect.NewClient[v1.ListBlobsRequest, v1.ListBlobsResponse](
 			httpClient,
 			baseURL+ControlListBlobsProcedure,
@@ -449,6 +462,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlMoveVolumeProcedure,
 			connect.WithSchema(controlMethods.ByName("MoveVolume")),
+			connect.WithClientOptions(opts...),
+		),
+		checkChanges: connect.NewClient[v1.CheckChangesRequest, v1.CheckChangesResponse](
+			httpClient,
+			baseURL+ControlCheckChangesProcedure,
+			connect.WithSchema(controlMethods.ByName("CheckChanges")),
 			connect.WithClientOptions(opts...),
 		),
 		listNodes: connect.NewClient[v1.ListNodesRequest, v1.ListNodesResponse](
@@ -623,11 +642,13 @@ type controlClient struct {
 	updateTask        *connect.Client[v1.UpdateTaskRequest, v1.UpdateTaskResponse]
 	createBlob        *connect.Client[v1.CreateBlobRequest, v1.CreateBlobResponse]
 	updateBlob        *connect.Client[v1.UpdateBlobRequest, v1.UpdateBlobResponse]
+	replaceBlob       *connect.Client[v1.ReplaceBlobRequest, v1.ReplaceBlobResponse]
 	listBlobs         *connect.Client[v1.ListBlobsRequest, v1.ListBlobsResponse]
 	removeBlob        *connect.Client[v1.RemoveBlobRequest, v1.RemoveBlobResponse]
 	taskBlobs         *connect.Client[v1.TaskBlobsRequest, v1.TaskBlobsResponse]
 	listVolumes       *connect.Client[v1.ListVolumesRequest, v1.ListVolumesResponse]
 	moveVolume        *connect.Client[v1.MoveVolumeRequest, v1.MoveVolumeResponse]
+	checkChanges      *connect.Client[v1.CheckChangesRequest, v1.CheckChangesResponse]
 	listNodes         *connect.Client[v1.ListNodesRequest, v1.ListNodesResponse]
 	updateNode        *connect.Client[v1.UpdateNodeRequest, v1.UpdateNodeResponse]
 	removeNode        *connect.Client[v1.RemoveNodeRequest, v1.RemoveNodeResponse]
@@ -740,6 +761,11 @@ func (c *controlClient) UpdateBlob(ctx context.Context, req *connect.Request[v1.
 	return c.updateBlob.CallUnary(ctx, req)
 }
 
+// ReplaceBlob calls shoal.v1.Control.ReplaceBlob.
+func (c *controlClient) ReplaceBlob(ctx context.Context, req *connect.Request[v1.ReplaceBlobRequest]) (*connect.Response[v1.ReplaceBlobResponse], error) {
+	return c.replaceBlob.CallUnary(ctx, req)
+}
+
 // ListBlobs calls shoal.v1.Control.ListBlobs.
 func (c *controlClient) ListBlobs(ctx context.Context, req *connect.Request[v1.ListBlobsRequest]) (*connect.Response[v1.ListBlobsResponse], error) {
 	return c.listBlobs.CallUnary(ctx, req)
@@ -763,6 +789,11 @@ func (c *controlClient) ListVolumes(ctx context.Context, req *connect.Request[v1
 // MoveVolume calls shoal.v1.Control.MoveVolume.
 func (c *controlClient) MoveVolume(ctx context.Context, req *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
 	return c.moveVolume.CallUnary(ctx, req)
+}
+
+// CheckChanges calls shoal.v1.Control.CheckChanges.
+func (c *controlClient) CheckChanges(ctx context.Context, req *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error) {
+	return c.checkChanges.CallUnary(ctx, req)
 }
 
 // ListNodes calls shoal.v1.Control.ListNodes.
@@ -912,6 +943,7 @@ type ControlHandler interface {
 	// Of secrets and configs, by kind.
 	CreateBlob(context.Context, *connect.Request[v1.CreateBlobRequest]) (*connect.Response[v1.CreateBlobResponse], error)
 	UpdateBlob(context.Context, *connect.Request[v1.UpdateBlobRequest]) (*connect.Response[v1.UpdateBlobResponse], error)
+	ReplaceBlob(context.Context, *connect.Request[v1.ReplaceBlobRequest]) (*connect.Response[v1.ReplaceBlobResponse], error)
 	ListBlobs(context.Context, *connect.Request[v1.ListBlobsRequest]) (*connect.Response[v1.ListBlobsResponse], error)
 	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
 	// TaskBlobs gives a node what its tasks need.
@@ -920,6 +952,8 @@ type ControlHandler interface {
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
+	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
+	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
 	UpdateNode(context.Context, *connect.Request[v1.UpdateNodeRequest]) (*connect.Response[v1.UpdateNodeResponse], error)
 	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
@@ -1071,6 +1105,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("UpdateBlob")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlReplaceBlobHandler := connect.NewUnaryHandler(
+		ControlReplaceBlobProcedure,
+		svc.ReplaceBlob,
+		connect.WithSchema(controlMethods.ByName("ReplaceBlob")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlListBlobsHandler := connect.NewUnaryHandler(
 		ControlListBlobsProcedure,
 		svc.ListBlobs,
@@ -1099,6 +1139,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlMoveVolumeProcedure,
 		svc.MoveVolume,
 		connect.WithSchema(controlMethods.ByName("MoveVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlCheckChangesHandler := connect.NewUnaryHandler(
+		ControlCheckChangesProcedure,
+		svc.CheckChanges,
+		connect.WithSchema(controlMethods.ByName("CheckChanges")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlListNodesHandler := connect.NewUnaryHandler(
@@ -1287,6 +1333,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlCreateBlobHandler.ServeHTTP(w, r)
 		case ControlUpdateBlobProcedure:
 			controlUpdateBlobHandler.ServeHTTP(w, r)
+		case ControlReplaceBlobProcedure:
+			controlReplaceBlobHandler.ServeHTTP(w, r)
 		case ControlListBlobsProcedure:
 			controlListBlobsHandler.ServeHTTP(w, r)
 		case ControlRemoveBlobProcedure:
@@ -1297,6 +1345,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListVolumesHandler.ServeHTTP(w, r)
 		case ControlMoveVolumeProcedure:
 			controlMoveVolumeHandler.ServeHTTP(w, r)
+		case ControlCheckChangesProcedure:
+			controlCheckChangesHandler.ServeHTTP(w, r)
 		case ControlListNodesProcedure:
 			controlListNodesHandler.ServeHTTP(w, r)
 		case ControlUpdateNodeProcedure:
@@ -1424,6 +1474,10 @@ func (UnimplementedControlHandler) UpdateBlob(context.Context, *connect.Request[
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateBlob is not implemented"))
 }
 
+func (UnimplementedControlHandler) ReplaceBlob(context.Context, *connect.Request[v1.ReplaceBlobRequest]) (*connect.Response[v1.ReplaceBlobResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ReplaceBlob is not implemented"))
+}
+
 func (UnimplementedControlHandler) ListBlobs(context.Context, *connect.Request[v1.ListBlobsRequest]) (*connect.Response[v1.ListBlobsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListBlobs is not implemented"))
 }
@@ -1442,6 +1496,10 @@ func (UnimplementedControlHandler) ListVolumes(context.Context, *connect.Request
 
 func (UnimplementedControlHandler) MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.MoveVolume is not implemented"))
+}
+
+func (UnimplementedControlHandler) CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.CheckChanges is not implemented"))
 }
 
 func (UnimplementedControlHandler) ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error) {

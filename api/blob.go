@@ -1,0 +1,5 @@
+package api
+
+// WithoutDataHeader is set in ListBlobs requests to get secrets and configs without their
+// data, which can be 1 MB each. Older managers send the data anyway.
+const WithoutDataHeader = "Shoal-Without-Data"

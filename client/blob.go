@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// VersionsLevel is the feature level from which secrets and configs can get new versions.
+const VersionsLevel = 8
+
+// Blobs returns the current versions of all secrets or configs, or those that refs name. Their
+// data may be missing.
+func (c *Client) Blobs(ctx context.Context, kind spec.BlobKind, refs ...string) ([]*shoalv1.Blob, error) {
+	req := connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(kind), Refs: refs})
+	req.Header().Set(api.WithoutDataHeader, "1")
+	resp, err := c.Control.ListBlobs(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg.Blobs, nil
+}
+
+// ReplaceBlob stores a new version of a secret or config, and returns it without data. Services
+// keep their versions until they are updated, see [Client.UseVersion].
+func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blob, error) {
+	resp, _, err := sure(ctx, func() (*connect.Response[shoalv1.ReplaceBlobResponse], error) {
+		return c.Control.ReplaceBlob(ctx, connect.NewRequest(&shoalv1.ReplaceBlobRequest{Blob: b}))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg.Blob, nil
+}
+
+// UseVersion updates all services that use another version of a secret or config, and resumes
+// the paused updates of those that use this one. It returns all services that use it.
+func (c *Client) UseVersion(ctx context.Context, b *shoalv1.Blob) ([]*shoalv1.Service, error) {
+	all, err := c.Services(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var users []*shoalv1.Service
+	var errs []error
+	for _, s := range all {
+		edit := EditService(s)
+		if len(edit.refsTo(b)) == 0 {
+			continue
+		}
+		if edit.UseVersions([]*shoalv1.Blob{b}) || api.ToUpdateStatus(s.UpdateStatus).Paused() {
+			if s, err = c.UpdateService(ctx, edit.Request()); err != nil {
+				errs = append(errs, fmt.Errorf("service %s keeps its version of %s %s: %s: repeat the command",
+					edit.Spec.Name, b.Kind, b.Name, Message(err)))
+				continue
+			}
+		}
+		users = append(users, s)
+	}
+	return users, errors.Join(errs...)
+}
+
+// UseVersions makes the service use these versions of its secrets and configs, and reports
+// whether that is a change.
+func (e *Edit) UseVersions(blobs []*shoalv1.Blob) (changed bool) {
+	for _, b := range blobs {
+		for _, r := range e.refsTo(b) {
+			changed = changed || r.Id != b.Id
+			r.Id = b.Id
+		}
+	}
+	return changed
+}
+
+// refsTo returns the service's references to any version of b.
+func (e *Edit) refsTo(b *shoalv1.Blob) (out []*shoalv1.BlobRef) {
+	refs := e.Spec.Task.Secrets
+	if b.Kind == string(spec.KindConfig) {
+		refs = e.Spec.Task.Configs
+	}
+	for _, r := range refs {
+		if r.Name == b.Name {
+			out = append(out, r)
+		}
+	}
+	return out
+}

@@ -1,0 +1,89 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// CheckChanges applies changes to a copy of the state, by the rules that the log would apply.
+func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1.CheckChangesRequest]) (*connect.Response[shoalv1.CheckChangesResponse], error) {
+	var draft state.Draft
+	if err := s.read(func(st *state.State) (err error) { draft, err = st.Draft(); return err }); err != nil {
+		return nil, err
+	}
+	st, err := draft.State()
+	if err != nil {
+		return nil, rpcError(err)
+	}
+	resp := &shoalv1.CheckChangesResponse{}
+	for _, ch := range req.Msg.Changes {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		result := &shoalv1.CheckChangesResponse_Result{}
+		var refusal *connect.Error
+		if result.ReplacesTasks, err = s.try(st, ch); errors.As(err, &refusal) {
+			result.Code, result.Error = uint32(refusal.Code()), refusal.Message()
+		} else if err != nil {
+			return nil, err
+		}
+		resp.Results = append(resp.Results, result)
+	}
+	return connect.NewResponse(resp), nil
+}
+
+// try does to a copy of the state what Propose would do to the real one. It reports whether the
+// change replaces the tasks of a service.
+func (s *service) try(st *state.State, ch *shoalv1.Change) (replaces bool, err error) {
+	cmd, err := s.command(st, ch)
+	if err != nil {
+		return false, err
+	}
+	level, err := s.m.allowed(cmd)
+	if err != nil {
+		return false, err
+	}
+	cmd = cmd.Stamped(level)
+	if _, err := state.Encode(cmd); err != nil {
+		return false, rpcError(err)
+	}
+	res := st.Try(cmd)
+	if res.Err != nil {
+		return false, rpcError(res.Err)
+	}
+	return cmd.UpdateService != nil && st.Stale(res.Service.ID) > 0, nil
+}
+
+// command returns the command that the call for a change would propose.
+func (s *service) command(st *state.State, ch *shoalv1.Change) (cmd state.Command, err error) {
+	switch {
+	case ch.CreateNetwork != nil:
+		cmd.CreateNetwork = &state.CreateNetwork{HostRoutes: s.m.cfg.HostRoutes()}
+		cmd.CreateNetwork.Network, err = newNetwork(ch.CreateNetwork, spec.NewID())
+	case ch.CreateBlob != nil:
+		cmd.CreateBlob = &state.CreateBlob{}
+		cmd.CreateBlob.Blob, err = newBlob(ch.CreateBlob, spec.NewID())
+	case ch.ReplaceBlob != nil:
+		cmd.ReplaceBlob = &state.ReplaceBlob{}
+		cmd.ReplaceBlob.Blob, err = newBlob(ch.ReplaceBlob, cmp.Or(ch.ReplaceBlob.Id, spec.NewID()))
+	case ch.CreateService != nil:
+		cmd.CreateService = &state.CreateService{ID: spec.NewID(), Created: time.Now().UnixMilli()}
+		cmd.CreateService.Spec, err = serviceSpec(st, ch.CreateService)
+	case ch.UpdateService != nil:
+		cmd.UpdateService = &state.UpdateService{Ref: ch.UpdateService.Name, Spec: &spec.ServiceSpec{}}
+		*cmd.UpdateService.Spec, err = serviceSpec(st, ch.UpdateService)
+	case ch.RemoveService != "":
+		cmd.RemoveService = &state.RemoveService{Ref: ch.RemoveService}
+	default:
+		err = invalid(errors.New("a change to check is empty: set one of its fields"))
+	}
+	return cmd, err
+}
