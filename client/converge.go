@@ -138,6 +138,8 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 		}
 	}
 	active := api.ToUpdateStatus(update).Active()
+	// A leader may pause an update whose replicas end early, even if they are meant to.
+	ranOnce := there && complete > 0 && complete == want && update.GetState() == spec.UpdatePaused
 	if active {
 		now.Busy = true
 		if there {
@@ -146,7 +148,7 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 		if update.GetState() == spec.RollbackStarted && !t.back {
 			now.Line += ", " + update.GetMessage()
 		}
-	} else if err := updateOutcome(update, t.back); err != nil && extra == 0 {
+	} else if err := updateOutcome(update, t.back); err != nil && extra == 0 && !ranOnce {
 		return now, fmt.Errorf("%w (%s): see 'shoal svc ps %s'", err, now.Line, name)
 	}
 	settled := !active && there

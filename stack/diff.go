@@ -14,6 +14,18 @@ import (
 // differences are the fields in which two specs differ, like "task.image: web:1 -> web:2".
 func (c cluster) differences(a, b spec.ServiceSpec) []string {
 	var out []string
+	a, b = a.Clone(), b.Clone()
+	for kind, refs := range map[spec.BlobKind][]spec.BlobRef{spec.KindSecret: a.Task.Secrets, spec.KindConfig: a.Task.Configs} {
+		wanted := map[spec.BlobKind][]spec.BlobRef{spec.KindSecret: b.Task.Secrets, spec.KindConfig: b.Task.Configs}[kind]
+		for i, r := range refs {
+			j := slices.IndexFunc(wanted, func(w spec.BlobRef) bool { return w.Name == r.Name })
+			if j >= 0 && wanted[j].ID != r.ID && wanted[j].ID != "" {
+				out, refs[i].ID = append(out, fmt.Sprintf("%s %s: new version", kind, r.Name)), wanted[j].ID
+			}
+		}
+	}
+	slices.Sort(out)
+	out = slices.Compact(out)
 	compare("", c.fields(a), c.fields(b), &out)
 	if a.Task.RegistryAuth != b.Task.RegistryAuth {
 		out = append(out, "login of the registry")

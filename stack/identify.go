@@ -41,31 +41,44 @@ func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, err err
 	return out, nil
 }
 
+// resolved is what a registry said of an image.
+type resolved struct {
+	digest string
+	why    string // there is no digest
+	warned bool
+}
+
 // image is a service's image with the digest that it has now. If its registry doesn't answer,
-// a service keeps the one that it has, rather than have its tasks replaced.
+// a service keeps the one that it has, rather than have its tasks replaced. Each image is looked
+// up once, so the deploy uses the digests that were checked.
 func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth string) (image, warning string) {
 	image = v.Spec.TaskTemplate.ContainerSpec.Image
-	present, same := is.GetSpec().GetTask().GetContainer().GetImage(), is != nil && is.GetSpec().GetLabels()[LabelImage] == v.Spec.Labels[LabelImage]
+	present := is.GetSpec().GetTask().GetContainer().GetImage()
+	same := is != nil && client.Pins(present, image)
 	if same && (p.settings.Resolve == ResolveChanged || p.settings.Resolve == ResolveNever) {
 		return present, ""
 	}
 	if p.settings.Resolve == ResolveNever || strings.Contains(image, "@") {
 		return image, ""
 	}
-	if known, ok := p.images[image]; ok {
-		return known, ""
+	r, ok := p.images[image]
+	if !ok {
+		resp, err := p.c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
+		_, r.digest, _ = strings.Cut(ref(resp), "@")
+		r.why = reason(err)
+		p.images[image] = r
 	}
-	resp, err := p.c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
-	_, digest, pinned := strings.Cut(ref(resp), "@")
 	switch {
-	case err == nil && pinned:
-		p.images[image] = image + "@" + digest
-		return p.images[image], ""
+	case r.digest != "":
+		return image + "@" + r.digest, ""
 	case same:
-		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, reason(err), v.Spec.Name)
+		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name)
+	case r.warned:
+		return image, ""
 	}
-	p.images[image] = image
-	return image, fmt.Sprintf("image %s can't be resolved (%s): each node pulls it for itself, and they may get different ones", image, reason(err))
+	r.warned = true
+	p.images[image] = r
+	return image, fmt.Sprintf("image %s can't be resolved (%s): each node pulls it for itself, and they may get different ones", image, r.why)
 }
 
 func ref(resp *connect.Response[shoalv1.ImageResolveResponse]) string {

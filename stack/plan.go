@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/stack/internal/rollout"
 )
 
 // When images' digests are asked for, in the words of 'docker stack deploy --resolve-image'.
@@ -50,6 +51,8 @@ type Change struct {
 	Kind   string   `json:"kind"` // node, network, secret, config or service
 	Name   string   `json:"name"`
 	Fields []string `json:"fields,omitempty"` // what an update changes, or why an object is passed over
+	// ReplacesTasks is set if the managers say that an update replaces the service's tasks.
+	ReplacesTasks bool `json:"replaces_tasks,omitempty"`
 }
 
 // Plan is what a deployment changes, in order.
@@ -60,9 +63,43 @@ type Plan struct {
 	c        *client.Client
 	objects  *Objects
 	settings Settings
-	labels   map[string]Node   // by name
-	keeps    bool              // the managers keep what Docker's clients posted
-	images   map[string]string // with the digests that they have now
+	labels   map[string]Node // by name
+	level    int             // the cluster's feature level
+	images   map[string]resolved
+
+	versions map[object]*shoalv1.Blob // the new versions of secrets and configs, without data
+	services map[string]*servicePlan  // by name
+	order    []*servicePlan           // dependencies first
+	pruned   map[string]*shoalv1.Service
+	first    []string // pruned services that are removed before anything is created
+}
+
+// object identifies the object of a Change.
+type object struct{ kind, name string }
+
+// servicePlan is what becomes of one service.
+type servicePlan struct {
+	name string
+	file *Service         // nil: it isn't in the files, and only gets new versions of secrets and configs
+	is   *shoalv1.Service // nil: it is new
+	want spec.ServiceSpec
+
+	fields  []string // see Change
+	updated bool     // its spec is sent to the managers
+	retried bool     // its failed replicas are started again
+	needs   []rollout.Need
+	takes   []portMove // see handover.go
+	follows []string   // pruned services that must have ended before it starts
+}
+
+func (v *servicePlan) change() Change {
+	ch := Change{Action: Keep, Kind: "service", Name: v.name, Fields: v.fields}
+	if v.is == nil {
+		ch.Action = Create
+	} else if v.updated || v.retried {
+		ch.Action = Update
+	}
+	return ch
 }
 
 // cluster is what is there.
@@ -109,24 +146,25 @@ func look(ctx context.Context, c *client.Client) (out cluster, err error) {
 		kind spec.BlobKind
 		into *map[string]*shoalv1.Blob
 	}{{spec.KindSecret, &out.secrets}, {spec.KindConfig, &out.configs}} {
-		resp, err := c.Control.ListBlobs(ctx, connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(k.kind)}))
+		blobs, err := c.Blobs(ctx, k.kind)
 		if err != nil {
 			return out, err
 		}
-		*k.into = byName(resp.Msg.Blobs, (*shoalv1.Blob).GetName)
+		*k.into = byName(blobs, (*shoalv1.Blob).GetName)
 	}
 	return out, nil
 }
 
-// NewPlan compares objects with what the cluster has. It changes nothing. It fails if
-// something is missing or in the way, and then names all of that.
+// NewPlan compares objects with what the cluster has, and has the managers check the changes. It
+// changes nothing. It fails if something is missing or in the way, and then names all of that.
 func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Plan, error) {
-	p := &Plan{c: c, objects: o, settings: s, images: map[string]string{}}
+	p := &Plan{c: c, objects: o, settings: s, images: map[string]resolved{}, versions: map[object]*shoalv1.Blob{},
+		services: map[string]*servicePlan{}, pruned: map[string]*shoalv1.Service{}}
 	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
 	if err != nil {
 		return nil, err
 	}
-	p.keeps = info.Msg.ClusterLevel >= docker.PostedLevel
+	p.level = int(info.Msg.ClusterLevel)
 	now, err := look(ctx, c)
 	if err != nil {
 		return nil, err
@@ -149,36 +187,122 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	for _, n := range o.Needs {
 		errs = append(errs, now.has(n))
 	}
-	if s.Prune {
-		wanted := byName(o.Services, func(s Service) string { return s.Spec.Name })
-		for _, name := range slices.Sorted(maps.Keys(now.services)) {
-			if _, ok := wanted[name]; !ok && now.services[name].GetSpec().GetLabels()[LabelStack] == o.Stack {
-				add(Change{Action: Remove, Kind: "service", Name: name}, nil)
-			}
-		}
-	}
 	if s.Import {
 		p.fit(now)
 	}
 	for _, n := range o.Networks {
-		is, exists := now.networks[n.Name]
-		ch, err := p.existing("network", n.Name, exists, is.GetLabels())
-		if _, wrong := docker.ToNetwork(n); wrong != nil && !(exists && s.Import) {
-			err = fmt.Errorf("network %s: %w", n.Name, wrong)
-			if s.Import {
-				err = fmt.Errorf("%w: create the network with 'shoal net create %s', and import again", wrong, n.Name)
-			}
-		}
-		add(ch, err)
+		add(p.network(n, now.networks[n.Name]))
 	}
 	for _, b := range o.Blobs {
-		add(p.blob(ctx, b, now.blobs(b.Kind)[b.Name]))
+		add(p.blob(ctx, b, now))
 	}
-	for _, v := range o.Services {
-		ch, err := p.plan(ctx, v, now)
-		add(ch, err)
+	for i, v := range o.Services {
+		if err := p.plan(ctx, &o.Services[i], now); err != nil {
+			add(Change{Kind: "service", Name: v.Spec.Name}, err)
+		}
 	}
-	return p, errors.Join(errs...)
+	errs = append(errs, p.others(now), p.dependencies())
+	if err := joined(errs...); err != nil {
+		return p, err
+	}
+	p.handOver(now)
+	p.arrange()
+	return p, p.check(ctx, now)
+}
+
+// others plans for the services that aren't in the files. They are pruned, or get the current
+// versions of the secrets and configs of the files.
+func (p *Plan) others(now cluster) error {
+	if p.settings.Import {
+		return nil
+	}
+	wanted := byName(p.objects.Services, func(s Service) string { return s.Spec.Name })
+	current := p.current(now)
+	for _, name := range slices.Sorted(maps.Keys(now.services)) {
+		is := now.services[name]
+		if _, ok := wanted[name]; ok {
+			continue
+		}
+		if p.settings.Prune && is.GetSpec().GetLabels()[LabelStack] == p.objects.Stack {
+			p.pruned[name] = is
+			continue
+		}
+		edit := client.EditService(is)
+		if !edit.UseVersions(current) {
+			continue
+		}
+		was, err := api.ToServiceSpec(is.Spec)
+		want, other := api.ToServiceSpec(edit.Spec)
+		if err := cmp.Or(err, other); err != nil {
+			return fmt.Errorf("service %s: %w", name, err)
+		}
+		p.add(&servicePlan{name: name, is: is, want: want, updated: true, fields: now.differences(was, want)})
+	}
+	return nil
+}
+
+// current returns the current versions of the files' secrets and configs.
+func (p *Plan) current(now cluster) (out []*shoalv1.Blob) {
+	for _, b := range p.objects.Blobs {
+		if is := now.blobs(b.Kind)[b.Name]; is != nil {
+			out = append(out, is)
+		}
+	}
+	return out
+}
+
+func (p *Plan) add(v *servicePlan) {
+	p.services[v.name] = v
+	p.order = append(p.order, v)
+}
+
+// conditions maps the conditions of depends_on.
+var conditions = map[string]rollout.Condition{
+	ConditionStarted: rollout.Started, ConditionHealthy: rollout.Healthy, ConditionCompleted: rollout.Completed,
+}
+
+// dependencies gives each service its needs. It fails if a condition can never be met.
+func (p *Plan) dependencies() error {
+	var errs []error
+	for _, v := range p.order {
+		for _, d := range p.objects.DependsOn[v.name] {
+			other := p.services[d.Service]
+			if other == nil || v.file == nil {
+				continue // it has an error of its own
+			}
+			if d.Condition == ConditionCompleted && other.want.Restarts(spec.TaskComplete) {
+				errs = append(errs, v.file.located(fmt.Errorf("depends_on waits until %[1]s has completed, but %[1]s is "+
+					"restarted whenever it ends: give %[1]s 'deploy: {mode: replicated-job}', or the restart_policy "+
+					"condition none or on-failure", other.name)))
+			}
+			v.needs = append(v.needs, rollout.Need{Service: d.Service, Condition: conditions[d.Condition], Optional: d.Optional})
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// arrange sorts the services by their needs, and appends their Changes.
+func (p *Plan) arrange() {
+	var units []rollout.Unit
+	for _, v := range p.order {
+		units = append(units, rollout.Unit{Name: v.name, Needs: v.needs})
+	}
+	listed := map[string]bool{}
+	remove := func(names []string) {
+		for _, name := range names {
+			if !listed[name] {
+				listed[name] = true
+				p.Changes = append(p.Changes, Change{Action: Remove, Kind: "service", Name: name})
+			}
+		}
+	}
+	remove(p.first)
+	for i, u := range rollout.Ordered(units) {
+		p.order[i] = p.services[u.Name]
+		remove(p.order[i].follows)
+		p.Changes = append(p.Changes, p.order[i].change())
+	}
+	remove(slices.Sorted(maps.Keys(p.pruned)))
 }
 
 // existing is whether something is to be made, or is there. What another made under its name
@@ -227,144 +351,133 @@ func (c cluster) has(n Need) error {
 }
 
 // blob compares a secret or config with the one that is there. The managers compare the data
-// of secrets, which they show to nobody; they change nothing if the labels are the same.
-func (p *Plan) blob(ctx context.Context, b Blob, now *shoalv1.Blob) (Change, error) {
-	ch, err := p.existing(string(b.Kind), b.Name, now != nil, now.GetLabels())
-	if err == nil && now == nil && b.Hidden {
-		err = fmt.Errorf("its value can't be read: create it with '%s', and import again", createLine(b))
+// of secrets, which they show to nobody; they change nothing if the labels are the same. A new
+// version takes the place of the present one in now.
+func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
+	is := now.blobs(b.Kind)[b.Name]
+	ch, err := p.existing(string(b.Kind), b.Name, is != nil, is.GetLabels())
+	switch {
+	case err != nil || b.Hidden && is != nil:
+		return ch, err
+	case b.Hidden:
+		return ch, fmt.Errorf("its value can't be read: create it with '%s', and import again", createLine(b))
 	}
-	if err != nil || now == nil {
+	if err := api.ToBlob(b.message()).Validate(); err != nil || is == nil {
 		return ch, err
 	}
-	if b.Hidden {
-		return ch, nil
-	}
-	_, err = p.c.Control.UpdateBlob(ctx, connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(b.Kind), Ref: now.Id, Labels: now.Labels, Data: b.Data}))
-	if connect.CodeOf(err) == connect.CodeInvalidArgument || err == nil && now.Templating != b.Template {
-		return ch, fmt.Errorf("%s %s has other data in the cluster, where a %s never changes: give the new one another name with 'name:', such as %s_2", b.Kind, b.Name, b.Kind, b.Name)
-	}
-	if err == nil && !maps.Equal(now.Labels, b.Labels) && !p.settings.Import {
-		ch.Action, ch.Fields = Update, []string{"labels"}
-	}
-	return ch, err
-}
-
-func (p *Plan) plan(ctx context.Context, v Service, now cluster) (Change, error) {
-	is := now.services[v.Spec.Name]
-	ch, err := p.existing("service", v.Spec.Name, is != nil, is.GetSpec().GetLabels())
-	if err != nil || is != nil && p.settings.Import {
+	_, err = p.c.Control.UpdateBlob(ctx, connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(b.Kind), Ref: is.Id, Labels: is.Labels, Data: b.Data}))
+	if connect.CodeOf(err) == connect.CodeInvalidArgument {
+		ch.Fields = append(ch.Fields, "data")
+	} else if err != nil {
 		return ch, err
 	}
-	if p.settings.Import {
-		if err := p.lacks(v, now); err != nil {
-			return ch, err
-		}
+	if is.Templating != b.Template {
+		ch.Fields = append(ch.Fields, "template driver")
 	}
-	want, warnings, err := p.service(ctx, v, now)
-	if err != nil {
-		return ch, err
-	}
-	p.Warnings = append(p.Warnings, warnings...)
-	if is != nil {
-		was, err := api.ToServiceSpec(is.Spec)
+	switch {
+	case len(ch.Fields) == 0:
+	case p.settings.Import:
+		return ch, fmt.Errorf("it has other data here: to replace them, use 'shoal %s update %s FILE'", b.Kind, b.Name)
+	case p.level < client.VersionsLevel:
+		return ch, fmt.Errorf("%[1]s %[2]s has other data in the cluster, and a new version needs all managers at feature "+
+			"level %[3]d: upgrade them, or give the new %[1]s another name with 'name:', such as %[2]s_2", b.Kind, b.Name, client.VersionsLevel)
+	default:
+		resp, err := p.c.Control.ReplaceBlob(ctx, connect.NewRequest(&shoalv1.ReplaceBlobRequest{Blob: b.message(), DryRun: true}))
 		if err != nil {
 			return ch, err
 		}
-		if ch.Fields = now.differences(was, want); len(ch.Fields) > 0 {
-			ch.Action = Update
-		}
+		now.blobs(b.Kind)[b.Name], p.versions[object{ch.Kind, ch.Name}] = resp.Msg.Blob, resp.Msg.Blob
+	}
+	if !maps.Equal(is.Labels, b.Labels) && !p.settings.Import {
+		ch.Fields = append(ch.Fields, "labels")
+	}
+	if len(ch.Fields) > 0 {
+		ch.Action = Update
 	}
 	return ch, nil
+}
+
+func (b Blob) message() *shoalv1.Blob {
+	return &shoalv1.Blob{Kind: string(b.Kind), Name: b.Name, Labels: b.Labels, Data: b.Data, Templating: b.Template}
+}
+
+// plan adds a service of the files.
+func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
+	v := &servicePlan{name: file.Spec.Name, file: file, is: now.services[file.Spec.Name]}
+	_, err := p.existing("service", v.name, v.is != nil, v.is.GetSpec().GetLabels())
+	if err != nil {
+		return err
+	}
+	if p.settings.Import {
+		if v.is != nil {
+			p.add(v)
+			return nil
+		}
+		if err := p.lacks(*file, now); err != nil {
+			return err
+		}
+	}
+	var warnings []string
+	if v.want, warnings, err = p.service(ctx, *file, now); err != nil {
+		return err
+	}
+	p.Warnings = append(p.Warnings, warnings...)
+	if v.updated = true; v.is != nil {
+		was, err := api.ToServiceSpec(v.is.Spec)
+		if err != nil {
+			return err
+		}
+		v.fields = now.differences(was, v.want)
+		v.updated = len(v.fields) > 0
+		if err := p.retry(ctx, v); err != nil {
+			return err
+		}
+	}
+	p.add(v)
+	return nil
+}
+
+// retry plans another attempt for a service that the managers have given up on: the cause may be
+// gone by now, and otherwise the deploy fails again.
+func (p *Plan) retry(ctx context.Context, v *servicePlan) error {
+	if u := api.ToUpdateStatus(v.is.UpdateStatus); u.Paused() && !v.updated {
+		v.updated, v.fields = true, []string{"resumes: " + u.Message}
+	}
+	if v.want.Job() && v.is.Completed == v.is.ToComplete || !v.want.Job() && int(v.is.Running) >= client.Desired(v.is) {
+		return nil
+	}
+	failed, err := p.givenUp(ctx, v.name)
+	if v.retried = len(failed) > 0; v.retried {
+		v.fields = append(v.fields, fmt.Sprintf("runs again: task %s failed: %s", failed[0].Name, failed[0].GetStatus().GetMessage()))
+	}
+	return err
+}
+
+// givenUp returns the failed tasks of a service that are not restarted.
+func (p *Plan) givenUp(ctx context.Context, name string) ([]*shoalv1.Task, error) {
+	is, err := p.find(ctx, name)
+	if is == nil {
+		return nil, err
+	}
+	tasks, err := p.c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: is.Id, All: true})
+	return client.GivenUp(is, tasks), err
+}
+
+// find returns the service of exactly this name, or nil.
+func (p *Plan) find(ctx context.Context, name string) (*shoalv1.Service, error) {
+	switch is, err := p.c.Services(ctx, name); {
+	case err == nil && len(is) == 1 && is[0].GetSpec().GetName() == name:
+		return is[0], nil
+	case err == nil || connect.CodeOf(err) == connect.CodeNotFound:
+		return nil, nil
+	default:
+		return nil, err
+	}
 }
 
 // Changed tells whether there is anything to do.
 func (p *Plan) Changed() bool {
 	return slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != Keep && c.Action != Skip })
-}
-
-// Apply makes what is planned, and says what it does. It returns the services that were made
-// or changed.
-func (p *Plan) Apply(ctx context.Context, say func(string)) ([]*shoalv1.Service, error) {
-	var out []*shoalv1.Service
-	var now *cluster // what services are made of, once all of that is there
-	for _, ch := range p.Changes {
-		if ch.Action == Keep || ch.Action == Skip {
-			continue
-		}
-		say(map[string]string{Create: "Creating ", Update: "Updating ", Remove: "Removing "}[ch.Action] + ch.Kind + " " + ch.Name)
-		var err error
-		switch ch.Kind {
-		case "node":
-			_, err = p.c.Control.UpdateNode(ctx, connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: ch.Name, SetLabels: p.labels[ch.Name].Labels}))
-		case "network":
-			err = p.makeNetwork(ctx, ch.Name)
-		case "service":
-			if ch.Action == Remove {
-				err = p.c.RemoveService(ctx, ch.Name)
-				break
-			}
-			if now == nil {
-				var all cluster
-				if all, err = look(ctx, p.c); err != nil {
-					break
-				}
-				now = &all
-			}
-			var s *shoalv1.Service
-			if s, err = p.makeService(ctx, ch.Name, now); s != nil {
-				out = append(out, s)
-			}
-		default:
-			err = p.makeBlob(ctx, ch)
-		}
-		if err != nil {
-			return out, fmt.Errorf("%s %s %s: %w", ch.Action, ch.Kind, ch.Name, err)
-		}
-	}
-	return out, nil
-}
-
-func (p *Plan) makeNetwork(ctx context.Context, name string) error {
-	i := slices.IndexFunc(p.objects.Networks, func(n networkRequest) bool { return n.Name == name })
-	req, err := docker.ToNetwork(p.objects.Networks[i])
-	if err != nil {
-		return err
-	}
-	_, err = p.c.CreateNetwork(ctx, req)
-	return err
-}
-
-func (p *Plan) makeBlob(ctx context.Context, ch Change) error {
-	i := slices.IndexFunc(p.objects.Blobs, func(b Blob) bool { return string(b.Kind) == ch.Kind && b.Name == ch.Name })
-	b := p.objects.Blobs[i]
-	if ch.Action == Update {
-		_, err := p.c.Control.UpdateBlob(ctx, connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: ch.Kind, Ref: b.Name, Labels: b.Labels, Data: b.Data}))
-		return err
-	}
-	_, err := p.c.Control.CreateBlob(ctx, connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: ch.Kind, Name: b.Name, Labels: b.Labels, Data: b.Data, Templating: b.Template}}))
-	return err
-}
-
-// makeService creates or updates a service. It asks for the service again, which others may have
-// changed while the ones before it were made.
-func (p *Plan) makeService(ctx context.Context, name string, now *cluster) (*shoalv1.Service, error) {
-	switch is, err := p.c.Services(ctx, name); {
-	case err == nil && len(is) == 1 && is[0].GetSpec().GetName() == name:
-		now.services[name] = is[0]
-	case err == nil || connect.CodeOf(err) == connect.CodeNotFound:
-		delete(now.services, name)
-	default:
-		return nil, err
-	}
-	i := slices.IndexFunc(p.objects.Services, func(s Service) bool { return s.Spec.Name == name })
-	want, _, err := p.service(ctx, p.objects.Services[i], *now)
-	if err != nil {
-		return nil, err
-	}
-	if is := now.services[name]; is != nil {
-		return p.c.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: is.Id, Version: is.Version, Spec: api.ServiceSpec(want)})
-	}
-	return p.c.CreateService(ctx, api.ServiceSpec(want))
 }
 
 // service is the spec that a service is to have.
@@ -412,7 +525,7 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	if auth != "" {
 		out.Task.RegistryAuth = auth
 	}
-	if !p.keeps {
+	if p.level < docker.PostedLevel {
 		out.Docker = ""
 	}
 	if err := out.Validate(); err != nil {

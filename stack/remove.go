@@ -35,7 +35,7 @@ func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say 
 		found = true
 		say("Removing " + kind + " " + name)
 		if err := call(); err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-			errs = append(errs, fmt.Errorf("remove %s %s: %w", kind, name, err))
+			errs = append(errs, during(Change{Action: Remove, Kind: kind, Name: name}, err))
 		}
 	}
 	gone := map[string]bool{}
@@ -70,21 +70,31 @@ func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say 
 	if !found {
 		return fmt.Errorf("%w: %s", ErrNothing, stack)
 	}
-	return errors.Join(errs...)
+	return joined(errs...)
 }
 
-// ended waits for the end of the tasks of services.
+// endPatience is how long after its grace period a task may still be ending.
+const endPatience = 2 * time.Minute
+
+// ended waits for the end of the tasks of services. Tasks on nodes that are down count as ended.
 func ended(ctx context.Context, c *client.Client, services map[string]bool) error {
-	for {
+	for began := time.Now(); len(services) > 0; {
 		tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{})
-		if err != nil && !client.IsRetryable(err) {
+		if err != nil && (!client.IsRetryable(err) || time.Since(began) > endPatience) {
 			return err
 		}
-		if err == nil && !slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool { return services[t.Service] && !client.Ended(t) }) {
-			return nil
+		tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return !services[t.Service] || client.Ended(t) })
+		if err == nil && len(tasks) == 0 {
+			break
+		}
+		for _, t := range tasks {
+			if time.Since(began) > endPatience+time.Duration(t.GetSpec().GetStopGraceMs())*time.Millisecond {
+				return fmt.Errorf("task %s has not ended after its grace period: check its node with 'shoal doctor'", t.Name)
+			}
 		}
 		if !sleep.For(ctx, 100*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
+	return nil
 }

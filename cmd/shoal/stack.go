@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/stack"
 )
 
@@ -54,14 +56,20 @@ func (c *cli) stackDeploy() *cobra.Command {
 	var files []string
 	var s stack.Settings
 	var auth, dry, detach, quiet bool
+	var timeout time.Duration
 	cmd := &cobra.Command{Use: "deploy [flags] STACK", Aliases: []string{"up"}, Short: "Deploy a new stack or update an existing stack", Args: exactly(1),
 		Long: `Deploy creates the networks, secrets, configs and services in stack files (Compose files). If
-the stack exists, deploy updates its services. Unchanged services keep their tasks.`,
+the stack exists, deploy updates its services. Unchanged services keep their tasks. The managers
+check all changes before the first is made. Services change in the order of depends_on. The exit
+status is 0 only if all services run as the files say.`,
 		Example:           "  shoal stack deploy -c shop.yml shop\n  shoal stack deploy -c shop.yml -c production.yml --dry-run shop\n  docker compose config | shoal stack deploy -c - shop",
 		ValidArgsFunction: c.complete(c.stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, s.Resolve) {
 				return usageError(cmd, fmt.Errorf("--resolve-image %q: use %s, %s or %s", s.Resolve, stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever))
+			}
+			if timeout < 0 {
+				return usageError(cmd, fmt.Errorf("--timeout %s is negative: use a duration like 5m", timeout))
 			}
 			f, err := c.loadStack(cmd, files, false)
 			if err != nil {
@@ -84,7 +92,7 @@ the stack exists, deploy updates its services. Unchanged services keep their tas
 			if dry {
 				return c.showPlan(plan.Changes)
 			}
-			return c.applyPlan(cmd.Context(), plan, detach, quiet)
+			return c.deploy(cmd.Context(), plan, stack.DeployOptions{Detach: detach, Timeout: timeout}, quiet)
 		}}
 	f := cmd.Flags()
 	f.StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable; later files override earlier ones)")
@@ -92,7 +100,8 @@ the stack exists, deploy updates its services. Unchanged services keep their tas
 	f.BoolVar(&auth, "with-registry-auth", false, "send registry authentication details to the nodes")
 	f.StringVar(&s.Resolve, "resolve-image", stack.ResolveAlways, "when to ask registries for the digests of images: always, changed or never")
 	f.BoolVar(&dry, "dry-run", false, "show the changes without making them")
-	f.BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the services to converge")
+	f.BoolVarP(&detach, "detach", "d", false, "exit after the last change instead of waiting for the services to converge (conditions in depends_on are still waited for)")
+	f.DurationVar(&timeout, "timeout", 0, "how long to wait for each service (default: until it has made no progress for 2m)")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	c.outputFlag(cmd, "json")
 	_ = cmd.RegisterFlagCompletionFunc("resolve-image", cobra.FixedCompletions([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, cobra.ShellCompDirectiveNoFileComp))
@@ -107,6 +116,9 @@ func (c *cli) showPlan(changes []stack.Change) error {
 	rows := [][]string{{"ACTION", "KIND", "NAME", "CHANGES"}}
 	for _, ch := range changes {
 		fields := ch.Fields
+		if ch.ReplacesTasks {
+			fields = append(slices.Clip(fields), "(replaces its tasks)")
+		}
 		if len(fields) == 0 {
 			fields = []string{""}
 		}
@@ -124,22 +136,33 @@ func (c *cli) showPlan(changes []stack.Change) error {
 
 // applyPlan makes what is planned, and waits until all services are up.
 func (c *cli) applyPlan(ctx context.Context, plan *stack.Plan, detach, quiet bool) error {
-	services, err := plan.Apply(ctx, func(line string) {
-		if !quiet {
-			fmt.Fprintln(c.out, line)
-		}
-	})
-	if err != nil || detach {
-		return err
+	return c.deploy(ctx, plan, stack.DeployOptions{Detach: detach}, quiet)
+}
+
+// deploy carries a plan out, and shows its progress.
+func (c *cli) deploy(ctx context.Context, plan *stack.Plan, o stack.DeployOptions, quiet bool) error {
+	o.Warn = func(text string) { fmt.Fprintln(c.err, "warning:", text) }
+	if !quiet {
+		o.Say = func(line string) { fmt.Fprintln(c.out, line) }
 	}
-	if !quiet && !plan.Changed() {
+	o.Progress = func(_ string, now client.Convergence) {
+		switch {
+		case quiet:
+		case now.Reason != "":
+			fmt.Fprintf(c.err, "%s (%s)\n", now.Line, now.Reason)
+		default:
+			fmt.Fprintln(c.err, now.Line)
+		}
+		c.warn(now.Faults)
+	}
+	changed, err := plan.Deploy(ctx, o)
+	switch {
+	case err != nil && len(changed) > 0:
+		return pendingError{err}
+	case err == nil && !quiet && !o.Detach && !plan.Changed():
 		fmt.Fprintln(c.out, "Nothing has changed")
 	}
-	var errs []error
-	for _, s := range services {
-		errs = append(errs, c.converge(ctx, s, quiet))
-	}
-	return errors.Join(errs...)
+	return err
 }
 
 func (c *cli) stackConfig() *cobra.Command {

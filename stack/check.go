@@ -1,0 +1,169 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// check has the managers try the plan on a copy of their state. It fails if they would refuse a
+// change. An import skips such changes instead.
+func (p *Plan) check(ctx context.Context, now cluster) error {
+	refused, err := p.try(ctx, now)
+	switch connect.CodeOf(err) {
+	case connect.CodeUnimplemented, connect.CodeFailedPrecondition, connect.CodePermissionDenied, connect.CodeResourceExhausted:
+		p.Warnings = append(p.Warnings, "the managers can't check the whole plan in advance, so they may still refuse a part of it: "+client.Message(err))
+		refused, err = p.clashes(now), nil
+	}
+	if err != nil {
+		return err
+	}
+	if len(refused) > 0 && len(p.pruned) > 0 && p.first == nil && p.pruneFirst(ctx, now) {
+		return nil
+	}
+	var errs []error
+	for i, ch := range p.Changes {
+		err, v := refused[object{ch.Kind, ch.Name}], p.services[ch.Name]
+		switch {
+		case err == nil:
+		case p.settings.Import:
+			p.Changes[i].Action, p.Changes[i].Fields = Skip, []string{strings.TrimPrefix(err.Error(), ch.Kind+" "+ch.Name+": ")}
+			if ch.Kind == "service" {
+				v.updated = false
+			}
+		case ch.Kind == "service" && v != nil && v.file != nil:
+			errs = append(errs, v.file.located(err))
+		default:
+			errs = append(errs, err)
+		}
+	}
+	return joined(errs...)
+}
+
+// pruneFirst changes the plan to remove the pruned services first, if only that makes the managers
+// accept it. A successor may need the name or an address of a pruned service.
+func (p *Plan) pruneFirst(ctx context.Context, now cluster) bool {
+	other := *p
+	other.first = slices.Sorted(maps.Keys(p.pruned))
+	other.Changes = slices.DeleteFunc(slices.Clone(p.Changes), func(ch Change) bool { return ch.Kind == "service" })
+	other.arrange()
+	if refused, err := other.try(ctx, now); err != nil || len(refused) > 0 {
+		return false
+	}
+	*p = other
+	return true
+}
+
+// try returns the changes that the managers would refuse, and sets ReplacesTasks.
+func (p *Plan) try(ctx context.Context, now cluster) (map[object]error, error) {
+	steps, of, err := p.steps(now)
+	if err != nil || len(steps) == 0 {
+		return nil, err
+	}
+	resp, err := p.c.Control.CheckChanges(ctx, connect.NewRequest(&shoalv1.CheckChangesRequest{Changes: steps}))
+	if err != nil {
+		return nil, err
+	}
+	refused, lacking := map[object]error{}, false
+	for i, r := range resp.Msg.Results[:min(len(resp.Msg.Results), len(of))] {
+		ch, code := &p.Changes[of[i]], connect.Code(r.Code)
+		ch.ReplacesTasks = ch.ReplacesTasks || r.ReplacesTasks
+		if code == 0 || lacking && code == connect.CodeNotFound && !p.settings.Import { // that follows from another error
+			continue
+		}
+		lacking = lacking || ch.Kind != "service"
+		refused[object{ch.Kind, ch.Name}] = &reworded{r.Error, connect.NewError(code, errors.New(r.Error))}
+	}
+	return refused, nil
+}
+
+// steps returns the requests that carry the plan out, and the index in Changes of each.
+func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error) {
+	networks, blobs := p.byObject()
+	holding := maps.Clone(now.services) // services that still have their old ports
+	for i, ch := range p.Changes {
+		add := func(step *shoalv1.Change) { steps, of = append(steps, step), append(of, i) }
+		key := object{ch.Kind, ch.Name}
+		switch {
+		case ch.Action == Keep || ch.Action == Skip || ch.Kind == "node":
+		case ch.Kind == "network":
+			req, err := docker.ToNetwork(networks[ch.Name])
+			if err != nil {
+				return nil, nil, err
+			}
+			add(&shoalv1.Change{CreateNetwork: req})
+		case ch.Kind != "service":
+			b := blobs[key].message()
+			b.Data = []byte{0} // the real data were validated, and would make the request too large
+			if ch.Action == Create {
+				add(&shoalv1.Change{CreateBlob: b})
+			} else if v := p.versions[key]; v != nil {
+				b.Id = v.Id
+				add(&shoalv1.Change{ReplaceBlob: b})
+			}
+		case ch.Action == Remove:
+			delete(holding, ch.Name)
+			add(&shoalv1.Change{RemoveService: p.pruned[ch.Name].Id})
+		case p.services[ch.Name].updated:
+			v := p.services[ch.Name]
+			for _, name := range holders(v.takes) {
+				if s := withoutPorts(holding[name], v.takes); s != nil {
+					add(&shoalv1.Change{UpdateService: s.Spec})
+					holding[name] = s
+				}
+			}
+			delete(holding, ch.Name)
+			sp := api.ServiceSpec(v.want)
+			sp.Docker = "" // it says nothing to the managers, and doubles the size
+			if v.is == nil {
+				add(&shoalv1.Change{CreateService: sp})
+			} else {
+				add(&shoalv1.Change{UpdateService: sp})
+			}
+		}
+	}
+	return steps, of, nil
+}
+
+func (p *Plan) byObject() (map[string]networkRequest, map[object]Blob) {
+	blobs := map[object]Blob{}
+	for _, b := range p.objects.Blobs {
+		blobs[object{string(b.Kind), b.Name}] = b
+	}
+	return byName(p.objects.Networks, func(n networkRequest) string { return n.Name }), blobs
+}
+
+// clashes returns the services whose published ports are taken. That is the most common refusal,
+// and the only one that is checked for managers that can't try a plan.
+func (p *Plan) clashes(now cluster) map[object]error {
+	held, refused := now.published(), map[object]error{}
+	for number, list := range held {
+		held[number] = slices.DeleteFunc(list, p.givesUp)
+	}
+	for _, v := range p.order {
+		if !v.updated {
+			continue
+		}
+		for _, port := range v.want.Ports {
+			for _, h := range held[port.Published] {
+				if h.service != v.name && port.Clashes(h.port) && (port.Mode != spec.PortHost || h.port.Mode != spec.PortHost) {
+					refused[object{"service", v.name}] = fmt.Errorf("service %s: port %d/%s is published by service %s: choose another",
+						v.name, port.Published, port.Protocol, h.service)
+				}
+			}
+			held[port.Published] = append(held[port.Published], holding{v.name, port, port})
+		}
+	}
+	return refused
+}
