@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
@@ -19,8 +22,9 @@ var mtuOptions = []string{"com.docker.network.driver.mtu", "mtu"}
 const policyOption = "policy"
 
 // ToNetwork is a network as Docker's clients ask for it, in Shoal's words. The error is
-// [ErrUnsupported] if Shoal lacks what is asked for.
+// [ErrUnsupported] if Shoal lacks what is asked for. [FitNetwork] returns the warnings.
 func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) {
+	in, _ = FitNetwork(in)
 	out := &shoalv1.CreateNetworkRequest{Name: in.Name, Driver: cmp.Or(in.Driver, spec.DriverBridge), Labels: in.Labels, Internal: in.Internal, Options: maps.Clone(in.Options)}
 	switch {
 	case in.Name == "":
@@ -67,4 +71,71 @@ func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) 
 		}
 	}
 	return out, nil
+}
+
+// FitNetwork returns a network without the settings that a swarm accepts and that have no effect in Shoal, and a
+// warning for each setting that it drops or changes.
+func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings []string) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	out = in
+	out.Options = withoutKeys(in.Options, func(key, value string) bool {
+		switch key {
+		case spec.OptMTU, spec.OptMTUDocker, spec.OptEncrypted, spec.OptICC, policyOption:
+			return false
+		case spec.OptICCDocker:
+			if on, err := strconv.ParseBool(value); err == nil && !on && in.Driver == spec.DriverOverlay {
+				warn("option %s=%s takes effect, though a swarm ignores it: remove it to let tasks reach each other",
+					key, value)
+			}
+			return false
+		}
+		warn("option %s is ignored: the options are %s, %s, %s and %s", key,
+			spec.OptEncrypted, spec.OptMTU, spec.OptICC, policyOption)
+		return true
+	})
+	if _, _, err := spec.ParseEncrypted(out.Options); err != nil { // a swarm looks only at the key
+		if v := in.Options[spec.OptEncrypted]; !strings.EqualFold(v, "yes") && !strings.EqualFold(v, "on") {
+			warn("option %s=%s turns encryption on, as on a swarm: remove the option to turn it off", spec.OptEncrypted, v)
+		}
+		out.Options[spec.OptEncrypted] = "true"
+	}
+	hasIPv6 := false
+	if in.IPAM != nil {
+		ipam := *in.IPAM
+		ipam.Config, out.IPAM = slices.Clone(ipam.Config), &ipam
+		for i, c := range ipam.Config {
+			if c.Subnet != c.Subnet.Masked() {
+				warn("subnet %s is read as %s", c.Subnet, c.Subnet.Masked())
+			}
+			ipam.Config[i].Subnet, ipam.Config[i].IPRange = c.Subnet.Masked(), c.IPRange.Masked()
+			hasIPv6 = hasIPv6 || c.Subnet.Addr().Is6()
+		}
+	}
+	if in.EnableIPv6 != nil && *in.EnableIPv6 && !hasIPv6 {
+		warn("the network gets no IPv6 without a subnet: name an IPv4 subnet and an IPv6 subnet like fd00:1::/64")
+	}
+	return out, warnings
+}
+
+// FitAttachments returns the networks of a service, with the cluster's default network in place of two networks
+// that only a swarm has. These are each node's bridge, and the ingress network, which carries the published ports
+// of a service whose own networks are internal. find tells whether a network exists, and whether it is internal.
+func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find func(ref string) (exists, internal bool),
+) (out []swarm.NetworkAttachmentConfig, warnings []string) {
+	closed := len(in) > 0
+	for _, a := range in {
+		exists, internal := find(a.Target)
+		if closed = closed && internal; a.Target == spec.DriverBridge && !exists {
+			warnings = append(warnings, fmt.Sprintf("network %s stands in for Docker's network %s: it spans all nodes",
+				spec.DefaultNetwork, a.Target))
+			a.Target = spec.DefaultNetwork
+		}
+		out = append(out, a)
+	}
+	if closed && publishes {
+		warnings = append(warnings, fmt.Sprintf("it also joins network %s, because published ports need a network "+
+			"that isn't internal: name another one to use instead", spec.DefaultNetwork))
+		out = append(out, swarm.NetworkAttachmentConfig{Target: spec.DefaultNetwork})
+	}
+	return out, warnings
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -64,6 +66,9 @@ func ToServiceSpec(in swarm.ServiceSpec) (out spec.ServiceSpec, warnings []strin
 		return out, nil, err
 	}
 	setRestart(&out, t.RestartPolicy)
+	if out.Job() && (in.UpdateConfig != nil || in.RollbackConfig != nil) {
+		warn("update and rollback settings are ignored: a changed job restarts all its tasks at once")
+	}
 	if !out.Job() {
 		out.Update, out.Rollback = toPolicy(in.UpdateConfig), toPolicy(in.RollbackConfig)
 		for _, u := range []*spec.UpdateConfig{out.Update, out.Rollback} {
@@ -100,10 +105,23 @@ func ToServiceSpec(in swarm.ServiceSpec) (out spec.ServiceSpec, warnings []strin
 				return out, nil, fmt.Errorf("published port %d to %d: use numbers up to %d", p.PublishedPort, p.TargetPort, math.MaxUint16)
 			}
 			out.Ports = append(out.Ports, spec.Port{Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort),
-				Protocol: strings.ToLower(cmp.Or(string(p.Protocol), spec.TCP)), Mode: cmp.Or(string(p.PublishMode), spec.PortIngress)})
+				Protocol: strings.ToLower(cmp.Or(string(p.Protocol), spec.TCP)), Mode: publishMode(p, warn)})
 		}
 	}
+	fit(&out, warn)
 	return out, warnings, nil
+}
+
+// publishMode returns the mode of a port. A swarm ignores its case, and takes ingress for a mode that it doesn't know.
+func publishMode(p swarm.PortConfig, warn warner) string {
+	switch mode := strings.ToLower(string(p.PublishMode)); mode {
+	case spec.PortIngress, spec.PortHost, spec.PortLocal:
+		return mode
+	case "":
+	default:
+		warn("mode %s of port %d is ignored: use ingress or host", p.PublishMode, p.TargetPort)
+	}
+	return spec.PortIngress
 }
 
 // checkTimes refuses times that would be others once they are whole milliseconds.
@@ -198,7 +216,8 @@ func toTask(c swarm.ContainerSpec, warn func(string, ...any)) (spec.TaskSpec, er
 	for _, h := range c.Hosts {
 		f := strings.Fields(h)
 		if len(f) < 2 {
-			return t, fmt.Errorf("host %q: want ADDRESS NAME", h)
+			warn("extra host %q is ignored: write ADDRESS NAME", h)
+			continue
 		}
 		for _, name := range f[1:] {
 			t.ExtraHosts = append(t.ExtraHosts, name+":"+f[0])
@@ -217,7 +236,7 @@ func toTask(c swarm.ContainerSpec, warn func(string, ...any)) (spec.TaskSpec, er
 	if t.SecurityOpt, err = toSecurity(c.Privileges); err != nil {
 		return t, err
 	}
-	if t.Health, err = toHealth(c.Healthcheck); err != nil {
+	if t.Health, err = toHealth(runnable(c.Healthcheck, warn)); err != nil {
 		return t, err
 	}
 	for _, m := range c.Mounts {
@@ -291,6 +310,22 @@ func toSecurity(p *swarm.Privileges) (out []string, err error) {
 		out = append(out, "apparmor=unconfined")
 	}
 	return out, nil
+}
+
+// runnable returns a health check without the parts of its test that a swarm doesn't run.
+func runnable(h *container.HealthConfig, warn warner) *container.HealthConfig {
+	if h == nil || len(h.Test) == 0 || h.Test[0] == "NONE" {
+		return h
+	}
+	out := *h
+	isKind := func(word string) bool { return word == "NONE" || word == "CMD" || word == "CMD-SHELL" }
+	if !isKind(h.Test[0]) || strings.TrimSpace(strings.Join(h.Test[1:], "")) == "" {
+		warn("health check %q is ignored: write CMD or CMD-SHELL, and then a command", h.Test)
+		out.Test = []string{"NONE"}
+	} else if i := slices.IndexFunc(h.Test[1:], isKind); i > 0 && h.Test[0] == "CMD-SHELL" {
+		out.Test = h.Test[:1+i] // merged stack files append their tests, and the shell runs only the first
+	}
+	return &out
 }
 
 func toHealth(h *container.HealthConfig) (*spec.HealthCheck, error) {
@@ -403,9 +438,6 @@ func setRestart(out *spec.ServiceSpec, r *swarm.RestartPolicy) {
 			out.RestartWindow = r.Window.Truncate(time.Millisecond)
 		}
 	}
-	if out.Job() && out.RestartCondition == spec.RestartAny { // what has completed is not started again there, either
-		out.RestartCondition = spec.RestartOnFailure
-	}
 }
 
 func toPolicy(u *swarm.UpdateConfig) *spec.UpdateConfig {
@@ -439,6 +471,11 @@ func toLog(d swarm.Driver, warn func(string, ...any)) spec.LogConfig {
 	}
 	if n, err := strconv.Atoi(d.Options["max-file"]); err == nil && n > 0 {
 		out.Files = min(n, spec.MaxLogFiles)
+	}
+	for _, k := range slices.Sorted(maps.Keys(d.Options)) {
+		if (k != "max-size" || out.Size == 0) && (k != "max-file" || out.Files == 0) {
+			warn("log option %s=%s is ignored: the options are max-size, like 10m, and max-file, like 3", k, d.Options[k])
+		}
 	}
 	return out
 }

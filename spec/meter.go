@@ -21,6 +21,8 @@ const (
 type meter struct {
 	steps, bytes int
 	until        time.Time // zero: whenever
+	// swarm is set once a template has needed what only a swarm's templates have: see execute.
+	swarm bool
 }
 
 // stepName is the function that is called before each action.
@@ -118,6 +120,11 @@ func (m *meter) join(list []string, sep string) (string, error) {
 		return "", err
 	}
 	return strings.Join(list, sep), nil
+}
+
+// swarmFuncs are the functions that a swarm's templates have in another form.
+func (m *meter) swarmFuncs() template.FuncMap {
+	return template.FuncMap{"join": func(sep string, words ...string) (string, error) { return m.join(words, sep) }}
 }
 
 func (m *meter) split(s, sep string) ([]string, error) {

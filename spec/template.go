@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"runtime"
 	"slices"
@@ -85,6 +86,9 @@ func (m Mount) example() Mount {
 // NeedsLevel returns the feature level whose managers take the values of the spec, and which
 // value needs it. What its fields need, their tags say.
 func (s ServiceSpec) NeedsLevel() (level int, what string) {
+	if s.swarmTemplates() {
+		return 8, "a template with join, or with .Task.Slot as text"
+	}
 	if level, what := s.Task.NeedsLevel(); level > 0 {
 		return level, "task." + what
 	}
@@ -131,9 +135,11 @@ func (t TaskSpec) NeedsLevel() (level int, what string) {
 }
 
 // Expand fills in the templates of the environment, the host name and the mounts.
-func (t TaskSpec) Expand(c TemplateContext) (TaskSpec, error) {
+func (t TaskSpec) Expand(c TemplateContext) (TaskSpec, error) { return t.expand(c, &meter{}) }
+
+// expand is Expand with the meter of all the templates.
+func (t TaskSpec) expand(c TemplateContext, limit *meter) (TaskSpec, error) {
 	t = t.Clone()
-	limit := &meter{} // of all of them
 	var err error
 	for i, e := range t.Env {
 		if t.Env[i], err = limit.expand(e, c); err != nil {
@@ -174,18 +180,40 @@ func (m *meter) expand(text string, c TemplateContext) (string, error) {
 	fail := func(err error) (string, error) {
 		return text, fmt.Errorf("can't expand the template: %w: available fields: .Service.ID, .Service.Name, .Service.Labels, .Node.ID, .Node.Hostname, .Task.ID, .Task.Name and .Task.Slot; for literal braces, write {{\"{{\"}}", plainTemplateError(err))
 	}
-	t, err := m.metered(text, nil)
+	b, err := m.execute(text, nil, c, maxExpanded)
 	if err != nil {
 		return fail(err)
 	}
-	b := bounded{most: maxExpanded}
-	if err := t.Execute(&b, c); err != nil {
-		return fail(err)
-	}
-	if strings.ContainsRune(b.String(), 0) {
+	if bytes.IndexByte(b, 0) >= 0 {
 		return fail(fmt.Errorf("its result contains a NUL byte"))
 	}
-	return b.String(), nil
+	return string(b), nil
+}
+
+// execute returns the result of a template, of at most so many bytes. A template that fails is tried again in the
+// form of a swarm, in which join takes the separator and then the words, and .Task.Slot is text.
+func (m *meter) execute(text string, funcs template.FuncMap, c TemplateContext, most int) ([]byte, error) {
+	try := func(funcs template.FuncMap) ([]byte, error) {
+		t, err := m.metered(text, funcs)
+		if err != nil {
+			return nil, err
+		}
+		w := bounded{most: most}
+		err = t.Execute(&w, c)
+		return w.Bytes(), err
+	}
+	out, err := try(funcs)
+	if err == nil {
+		return out, nil
+	}
+	c.Task.Slot = fmt.Sprint(c.Task.Slot)
+	more := m.swarmFuncs()
+	maps.Copy(more, funcs)
+	if out, again := try(more); again == nil {
+		m.swarm = true
+		return out, nil
+	}
+	return nil, err
 }
 
 // Files are the contents of a task's secrets and configs, in this order, with the templates
@@ -217,7 +245,7 @@ func (t TaskSpec) Files(blobs []Blob, c TemplateContext) ([][]byte, error) {
 		data := b.Data
 		if b.Templating != "" {
 			var err error
-			if data, err = fill(b, m, funcs, c); err != nil {
+			if data, err = m.execute(string(b.Data), funcs, c, b.Kind.MaxBlob()); err != nil {
 				return nil, fmt.Errorf("%s %s: can't expand the template: %w", b.Kind, b.Name, plainTemplateError(err))
 			}
 		}
@@ -234,18 +262,6 @@ func (t TaskSpec) env(name string) (value string) {
 		}
 	}
 	return value
-}
-
-func fill(b Blob, m *meter, funcs template.FuncMap, c TemplateContext) ([]byte, error) {
-	t, err := m.metered(string(b.Data), funcs)
-	if err != nil {
-		return nil, err
-	}
-	w := bounded{most: b.Kind.MaxBlob()}
-	if err := t.Execute(&w, c); err != nil {
-		return nil, err
-	}
-	return w.Bytes(), nil
 }
 
 // bounded takes no more than a number of bytes.
@@ -282,8 +298,20 @@ func (s ServiceSpec) validateTemplates() error {
 }
 
 // sample is what a task of the service might get.
-func (s ServiceSpec) sample() (TaskSpec, error) {
+func (s ServiceSpec) sample() (TaskSpec, error) { return s.sampleWith(&meter{}) }
+
+// swarmTemplates reports whether a template of the service works only in the form of a swarm.
+func (s ServiceSpec) swarmTemplates() bool {
+	if !s.Task.HasTemplates() {
+		return false
+	}
+	m := &meter{}
+	_, err := s.sampleWith(m)
+	return err == nil && m.swarm
+}
+
+func (s ServiceSpec) sampleWith(m *meter) (TaskSpec, error) {
 	const id = "abcdefghijkl" // as NewID makes them
 	c := NewTemplateContext(Service{ID: id, Spec: s}, Node{ID: id, Name: "node"}, Task{ID: id, Name: s.Name + ".1." + id, Slot: 1})
-	return s.Task.Expand(c)
+	return s.Task.expand(c, m)
 }

@@ -165,3 +165,22 @@ func TestUnderscores(t *testing.T) {
 		}
 	}
 }
+
+// TestSwarmTemplates: join has the form of a swarm and that of Docker's command, and the slot is text or a number.
+func TestSwarmTemplates(t *testing.T) {
+	for text, c := range map[string]struct {
+		want  string
+		level int
+	}{
+		`{{join "-" .Service.Name .Task.Slot}}`: {"web-1", 8},
+		`{{if eq .Task.Slot "1"}}first{{end}}`:  {"first", 8},
+		`{{if eq .Task.Slot 1}}first{{end}}`:    {"first", 0},
+		`{{join (split "a.b" ".") "-"}}`:        {"a-b", 0},
+	} {
+		s := ServiceSpec{Name: "web", Task: TaskSpec{Command: []string{"true"}, Env: []string{"A=" + text}}}
+		got, err := s.sample()
+		if level, _ := s.NeedsLevel(); err != nil || got.Env[0] != "A="+c.want || level != c.level {
+			t.Errorf("%s: %v, %q at level %d, want %v", text, err, got.Env, level, c)
+		}
+	}
+}

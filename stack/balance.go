@@ -11,19 +11,19 @@ import (
 )
 
 // shoalKey is the key under deploy that has options of services that Docker lacks. 'docker stack'
-// ignores it.
+// rejects it.
 const shoalKey = "x-shoal"
 
-// balance reads how a service's connections are balanced. The keys are the names of the flags of
-// 'shoal svc create'.
-func balance(d types.DeployConfig) (out spec.Balance, err error) {
+// shoalKeys returns how a service's connections are balanced, and what a replica does without its volume. The keys
+// are the names of the flags of 'shoal svc create'.
+func shoalKeys(d types.DeployConfig) (out spec.Balance, onMissingVolume string, err error) {
 	x, ok := d.Extensions[shoalKey]
 	if !ok || x == nil {
-		return out, nil
+		return out, "", nil
 	}
 	keys, ok := x.(map[string]any)
 	if !ok {
-		return out, wrong("deploy."+shoalKey, "use a mapping, like lb: hash")
+		return out, "", wrong("deploy."+shoalKey, "use a mapping, like lb: hash")
 	}
 	for _, k := range slices.Sorted(maps.Keys(keys)) {
 		var words []string
@@ -49,12 +49,14 @@ func balance(d types.DeployConfig) (out spec.Balance, err error) {
 			out.Affinity, err = spec.ParseAffinity(words[0])
 		case k == "weight-label":
 			out.Weight, err = spec.ParseWeight(words[0])
+		case k == "on-missing-volume":
+			onMissingVolume, err = spec.ParseOnMissingVolume(words[0])
 		default:
-			err = fmt.Errorf("unknown key: use lb, affinity, weight-label or prefer")
+			err = fmt.Errorf("unknown key: use lb, affinity, weight-label, prefer or on-missing-volume")
 		}
 		if err != nil {
-			return out, wrong("deploy."+shoalKey+"."+k, "%w", err)
+			return out, "", wrong("deploy."+shoalKey+"."+k, "%w", err)
 		}
 	}
-	return out, nil
+	return out, onMissingVolume, nil
 }

@@ -40,6 +40,17 @@ func (p *posted) sort() {
 	slices.SortFunc(p.Services, func(a, b swarm.ServiceSpec) int { return strings.Compare(a.Name, b.Name) })
 }
 
+// fitNetworks replaces the networks that only a swarm has, as Shoal's Docker API does.
+func (p *posted) fitNetworks() {
+	for i, s := range p.Services {
+		t := &p.Services[i].TaskTemplate
+		t.Networks, _ = docker.FitAttachments(t.Networks, len(s.EndpointSpec.Ports) > 0, func(name string) (bool, bool) {
+			j := slices.IndexFunc(p.Networks, func(n network.CreateRequest) bool { return n.Name == name })
+			return j >= 0, j >= 0 && p.Networks[j].Internal
+		})
+	}
+}
+
 // shell are the variables of who deploys.
 var shell = map[string]string{"EMAIL": "ops@example.com", "FROM_SHELL": "a shell", "TOKEN": "t0ken"}
 
@@ -185,6 +196,7 @@ func TestAsDocker(t *testing.T) {
 			if err := json.Unmarshal([]byte(strings.ReplaceAll(string(b), "HERE", here(t))), &want); err != nil {
 				t.Fatal(err)
 			}
+			want.fitNetworks()
 			f, err := Load(t.Context(), Options{Files: []string{file}, Env: shell})
 			if err != nil {
 				t.Fatal(err)

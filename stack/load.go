@@ -59,6 +59,7 @@ func Load(ctx context.Context, o Options) (*File, error) {
 	if err := f.checkExtras(s.Docker); err != nil {
 		return nil, err
 	}
+	f.checkNetworks()
 	if f.dependsOn, err = f.dependencies(); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
@@ -158,16 +159,7 @@ const defaultNetwork = "default"
 
 // networks are those that a service is on; others are not made, as in Docker.
 func (f *File) networks(out *Objects) error {
-	used := map[string]bool{}
-	for _, s := range f.Project.Services {
-		if len(s.Networks) == 0 {
-			used[defaultNetwork] = true
-		}
-		for n := range s.Networks {
-			used[n] = true
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(used)) {
+	for _, key := range f.usedNetworks() {
 		n, defined := f.Project.Networks[key]
 		if !defined && key != defaultNetwork {
 			return fmt.Errorf("%s: network %s is not defined: add it under the top-level networks", f.usedAt("networks", key), key)
@@ -177,34 +169,79 @@ func (f *File) networks(out *Objects) error {
 			out.Needs = append(out.Needs, Need{"network", name, f.sources.Place("networks", key)})
 			continue
 		}
-		req := network.CreateRequest{Name: name, Driver: cmp.Or(n.Driver, spec.DriverOverlay), Internal: n.Internal, Attachable: n.Attachable, Options: n.DriverOpts, Labels: stackLabels(out.Stack, n.Labels)}
-		if n.Ipam.Driver != "" || len(n.Ipam.Config) > 0 {
-			req.IPAM = &network.IPAM{Driver: n.Ipam.Driver}
-		}
-		for _, p := range n.Ipam.Config {
-			if p == nil || p.Subnet == "" {
-				continue
-			}
-			c := network.IPAMConfig{}
-			var err error
-			if c.Subnet, err = netip.ParsePrefix(p.Subnet); err != nil {
-				return fmt.Errorf("%s: subnet %q: write an address and a length, like 10.1.0.0/24", f.sources.Place("networks", key, "ipam", "config"), p.Subnet)
-			}
-			if p.Gateway != "" {
-				if c.Gateway, err = netip.ParseAddr(p.Gateway); err != nil {
-					return fmt.Errorf("%s: gateway %q is not an IP address", f.sources.Place("networks", key, "ipam", "config"), p.Gateway)
-				}
-			}
-			if p.IPRange != "" {
-				if c.IPRange, err = netip.ParsePrefix(p.IPRange); err != nil {
-					return fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25", f.sources.Place("networks", key, "ipam", "config"), p.IPRange)
-				}
-			}
-			req.IPAM.Config = append(req.IPAM.Config, c)
+		req, err := f.network(out.Stack, key)
+		if err != nil {
+			return err
 		}
 		out.Networks = append(out.Networks, req)
 	}
 	return nil
+}
+
+// usedNetworks returns the keys of the networks that services are on.
+func (f *File) usedNetworks() []string {
+	used := map[string]bool{}
+	for _, s := range f.Project.Services {
+		if len(s.Networks) == 0 {
+			used[defaultNetwork] = true
+		}
+		for n := range s.Networks {
+			used[n] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(used))
+}
+
+// network returns the request for a network of the file that isn't external.
+func (f *File) network(stack, key string) (network.CreateRequest, error) {
+	n := f.Project.Networks[key]
+	req := network.CreateRequest{Name: scoped(stack, key, n.Name, false), Driver: cmp.Or(n.Driver, spec.DriverOverlay), Internal: n.Internal, Attachable: n.Attachable, Options: n.DriverOpts, Labels: stackLabels(stack, n.Labels)}
+	req.EnableIPv6 = n.EnableIPv6
+	if n.Ipam.Driver != "" || len(n.Ipam.Config) > 0 {
+		req.IPAM = &network.IPAM{Driver: n.Ipam.Driver}
+	}
+	for _, p := range n.Ipam.Config {
+		if p == nil || p.Subnet == "" {
+			continue
+		}
+		c := network.IPAMConfig{}
+		var err error
+		if c.Subnet, err = netip.ParsePrefix(p.Subnet); err != nil {
+			return req, fmt.Errorf("%s: subnet %q: write an address and a length, like 10.1.0.0/24", f.sources.Place("networks", key, "ipam", "config"), p.Subnet)
+		}
+		if p.Gateway != "" {
+			if c.Gateway, err = netip.ParseAddr(p.Gateway); err != nil {
+				return req, fmt.Errorf("%s: gateway %q is not an IP address", f.sources.Place("networks", key, "ipam", "config"), p.Gateway)
+			}
+		}
+		if p.IPRange != "" {
+			if c.IPRange, err = netip.ParsePrefix(p.IPRange); err != nil {
+				return req, fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25", f.sources.Place("networks", key, "ipam", "config"), p.IPRange)
+			}
+		}
+		req.IPAM.Config = append(req.IPAM.Config, c)
+	}
+	return req, nil
+}
+
+// checkNetworks warns of the settings of networks that work differently than on a swarm.
+func (f *File) checkNetworks() {
+	for _, key := range f.usedNetworks() {
+		req, err := f.network("", key)
+		if err != nil || f.Project.Networks[key].External {
+			continue // Objects reports the error
+		}
+		_, warnings := docker.FitNetwork(req)
+		for _, w := range warnings {
+			f.warn("%s: network %s: %s", f.sources.Place("networks", key), key, w)
+		}
+	}
+	for _, name := range f.Project.ServiceNames() {
+		_, warnings := f.attachments("", f.Project.Services[name])
+		for _, w := range warnings {
+			f.warn("%s: service %s: %s", f.sources.Place("services", name, "networks"), name, w)
+		}
+	}
 }
 
 // usedAt is the place where a service names one of the networks, secrets and so on.

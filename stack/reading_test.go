@@ -169,6 +169,15 @@ func TestReading(t *testing.T) {
 		"optional env_file": {files{"shop.yml": web("env_file: [{path: no, required: false}, e]"), "e": "A=1"}, env,
 			"[A=1]", ""},
 
+		"bridge": {files{"shop.yml": web("networks: [b]") + "networks: {b: {external: true, name: bridge}}"},
+			func(r result) any { return r.web.Networks[0].Network }, "default", "shop.yml:2: service web: network default stands"},
+		"port on an internal network": {files{"shop.yml": web("ports: [80]") + "networks: {default: {internal: true}}"},
+			func(r result) any { return r.web.Networks[1].Network }, "default", "it also joins network default"},
+		"enable_ipv6": {files{"shop.yml": web("") + "networks: {default: {enable_ipv6: true}}"}, serviceNames, "[shop_web]",
+			"shop.yml:3: network default: the network gets no IPv6"},
+		"on-missing-volume": {files{"shop.yml": web("deploy: {x-shoal: {on-missing-volume: empty}}") + "  db: {image: a}"},
+			func(r result) any { return r.web.OnMissingVolume + "," + r.specs["db"].OnMissingVolume }, "empty,", ""},
+
 		"replaced volume": {files{
 			"shop.yml": web("volumes: ['data:/d']") + "volumes: {data: {driver_opts: {type: tmpfs, device: tmpfs}}}",
 			"more.yml": "volumes: {data: {name: kept}}"}, mounts, "[volume:kept:/d]", ""},
@@ -225,6 +234,7 @@ func TestRefused(t *testing.T) {
 		"empty variable":   {files{"shop.yml": web(`environment: [""]`)}, []string{"shop.yml:2: ", "has no name"}},
 		"unset variable":   {files{"shop.yml": web(`environment: ["${UNSET}"]`)}, []string{"shop.yml:2: ", "has no name"}},
 		"unset number":     {files{"shop.yml": web(`deploy: {replicas: $N}`)}, []string{"shop.yml:2: ", "whole number"}},
+		"wrong x-shoal":    {files{"shop.yml": web("deploy: {x-shoal: {on-missing-volume: copy}}")}, []string{"shop.yml:2: ", "wait"}},
 		"open quote":       {files{"shop.yml": web(`command: "a 'b"`)}, []string{"shop.yml:2: ", "quote is not closed"}},
 		"wrong size":       {files{"shop.yml": web(`deploy: {resources: {limits: {memory: much}}}`)}, []string{"shop.yml:2: ", "much"}},
 		"key twice":        {files{"shop.yml": web("image: b")}, []string{"shop.yml:2: the key image is in line 2 already"}},

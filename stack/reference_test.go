@@ -96,6 +96,7 @@ func byDocker(ctx context.Context, o Options) (out posted, err error) {
 	}
 	services, err := convert.Services(ctx, ns, config, everything{})
 	out.Services = slices.Collect(maps.Values(services))
+	out.fitNetworks()
 	return out, err
 }
 

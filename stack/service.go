@@ -20,6 +20,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
@@ -52,7 +53,8 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	out.Spec = swarm.ServiceSpec{Annotations: swarm.Annotations{Name: stack + "_" + s.Name, Labels: stackLabels(stack, d.Labels)}}
 	out.Spec.Labels[LabelImage] = s.Image
 	t := &out.Spec.TaskTemplate
-	t.ContainerSpec, t.Networks = c, f.attachments(stack, s)
+	t.ContainerSpec = c
+	t.Networks, _ = f.attachments(stack, s) // Load has reported the warnings
 	c.Env, c.Hosts = variables(s), f.hosts(s)
 	if s.Logging != nil {
 		t.LogDriver = &swarm.Driver{Name: s.Logging.Driver, Options: s.Logging.Options}
@@ -78,7 +80,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		func() error { return own.rest(s) },
 		func() (err error) { own.allowFrom, err = f.allows(stack, s, allowFromKey); return err },
 		func() (err error) { own.allowTo, err = f.allows(stack, s, allowToKey); return err },
-		func() (err error) { own.balance, err = balance(d); return err },
+		func() (err error) { own.balance, own.onMissingVolume, err = shoalKeys(d); return err },
 	} {
 		if err := step(); err != nil {
 			return out, located(err)
@@ -229,7 +231,9 @@ func restart(single string, r *types.RestartPolicy) (*swarm.RestartPolicy, error
 	return out, nil
 }
 
-func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.NetworkAttachmentConfig) {
+// attachments returns the networks of a service, and warnings if these differ from those on a swarm.
+func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.NetworkAttachmentConfig, _ []string) {
+	made := map[string]types.NetworkConfig{} // by the stack
 	on := s.Networks
 	if len(on) == 0 {
 		on = map[string]*types.ServiceNetworkConfig{defaultNetwork: nil}
@@ -237,6 +241,9 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 	for key, n := range on {
 		of := f.Project.Networks[key]
 		a := swarm.NetworkAttachmentConfig{Target: scoped(stack, key, of.Name, bool(of.External))}
+		if !of.External {
+			made[a.Target] = of
+		}
 		if n != nil {
 			a.Aliases, a.DriverOpts = slices.Clone(n.Aliases), n.DriverOpts
 		}
@@ -246,7 +253,10 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 		out = append(out, a)
 	}
 	slices.SortFunc(out, func(a, b swarm.NetworkAttachmentConfig) int { return cmp.Compare(a.Target, b.Target) })
-	return out
+	return docker.FitAttachments(out, len(s.Ports) > 0, func(name string) (exists, internal bool) {
+		n, exists := made[name]
+		return exists, n.Internal
+	})
 }
 
 // variables returns a service's environment, sorted.
@@ -417,6 +427,7 @@ type ownFields struct {
 
 	allowFrom, allowTo []string
 	balance            spec.Balance
+	onMissingVolume    string
 }
 
 func (o *ownFields) rest(s types.ServiceConfig) error {
@@ -451,7 +462,7 @@ func deviceText(d types.DeviceMapping) string {
 }
 
 func (o *ownFields) set(s *spec.ServiceSpec) {
-	s.Balance = o.balance
+	s.Balance, s.OnMissingVolume = o.balance, o.onMissingVolume
 	c := &s.Task.Container
 	c.Privileged, c.ShmSize, c.Pull, c.Devices = o.privileged, o.shm, o.pull, nil
 	for _, d := range o.devices {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/network"
@@ -138,7 +139,8 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		}
 		return err
 	}
-	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id})
+	_, warnings := docker.FitNetwork(in)
+	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id, Warning: strings.Join(warnings, "; ")})
 }
 
 func (s *Server) networkRemove(w http.ResponseWriter, r *http.Request) error {
