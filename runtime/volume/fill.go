@@ -218,7 +218,7 @@ func (s *Store) Replace(ctx context.Context, name string, archive io.Reader, use
 		return err
 	}
 	defer s.unlock(name, l)
-	if err := cmp.Or(s.notFenced(name), s.unused(ctx, name, l, users)); err != nil {
+	if err := cmp.Or(s.notMoving(name), s.unused(ctx, name, l, users)); err != nil {
 		return err
 	}
 	v, _, err := s.CreateWith(Volume{Name: name})

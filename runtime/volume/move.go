@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,40 +13,73 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// The target of a move builds its copy in the directory movePrefix+ID, and renames it when it is complete. The source
-// has the file fenceFile beside the volume's record from the last round of the copy until the move has ended.
+// The target of a move builds its copy in the directory movePrefix+ID, and renames it when it is complete. Until the
+// move has ended, each of the two copies has a mark beside its record: a symbolic link to the move's ID, which needs
+// no free block on the disk. A marked volume can't be removed or replaced, and the source's can't be mounted.
 const (
 	movePrefix = ".move-"
-	fenceFile  = "moving"
+	sourceMark = "leaving"
+	targetMark = "arrived"
 	// fenceWait is how long a task waits for the end of a move. The managers may tell the task first.
 	fenceWait = 20 * time.Second
 )
 
 // ErrMoving is returned for a change of a volume that is being moved to another node.
-var ErrMoving = errors.New("is being moved to another node")
+var ErrMoving = errors.New("is being moved between nodes")
 
 // Users names the containers that have a volume.
 type Users = func(context.Context) ([]string, error)
 
-// IsEmpty reports whether a volume without options has no files.
-func (s *Store) IsEmpty(name string) (bool, error) {
-	dir, err := os.Open(s.data(name))
-	if err != nil {
-		return false, err
-	}
-	defer dir.Close()
-	if _, err = dir.Readdirnames(1); errors.Is(err, io.EOF) {
-		return true, nil
-	}
-	return false, err
+// Named is a volume with a name, as the managers need to know it.
+type Named struct {
+	Volume
+	Empty bool   // it has no options and no files
+	Move  string // ID of the move that has marked it
 }
 
-// Fence keeps everything but the move from changing a volume until Unfence, also after a crash. It fails with
+// ListNamed returns the volumes that have names. Unlike List, it fails if it can't tell whether one is there.
+func (s *Store) ListNamed() (out []Named, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	es, err := os.ReadDir(s.Dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range es {
+		v, err := s.get(e.Name())
+		if errors.Is(err, ErrNotFound) || errors.Is(err, unix.ENOTDIR) || v.Anonymous {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, Named{v, s.isEmpty(v), s.MoveOf(v.Name)})
+	}
+	return out, nil
+}
+
+// isEmpty reports whether a volume is known to have neither options nor files.
+func (s *Store) isEmpty(v Volume) bool {
+	if len(v.Options) > 0 {
+		return false
+	}
+	dir, err := os.Open(v.Path)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	_, err = dir.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+// Fence keeps everything but the move from changing a volume until Unmark, also after a crash. It fails with
 // ErrInUse if running names any containers.
 func (s *Store) Fence(ctx context.Context, name, move string, running Users) error {
 	l, err := s.lock(ctx, name)
@@ -53,39 +87,43 @@ func (s *Store) Fence(ctx context.Context, name, move string, running Users) err
 		return err
 	}
 	defer s.unlock(name, l)
-	if _, err := s.Get(name); err != nil || s.Fenced(name) == move {
+	if _, err := s.Get(name); err != nil || s.mark(name, sourceMark) == move {
 		return err
 	}
 	if err := s.unused(ctx, name, l, running); err != nil {
 		return err
 	}
-	// The mark is the target of a link, which needs no free block on the disk.
-	if err := errors.Join(s.Unfence(name), os.Symlink(move, filepath.Join(s.path(name), fenceFile))); err != nil {
+	if err := errors.Join(s.Unmark(name), os.Symlink(move, filepath.Join(s.path(name), sourceMark))); err != nil {
 		return fmt.Errorf("mark volume %s as being moved: %w", name, err)
 	}
 	return durable.SyncDir(s.path(name))
 }
 
-// Fenced returns the ID of the move that has fenced a volume, or "".
-func (s *Store) Fenced(name string) string {
-	if spec.ValidateVolumeName(name) != nil {
-		return ""
+func (s *Store) mark(name, mark string) (move string) {
+	if spec.ValidateVolumeName(name) == nil {
+		move, _ = os.Readlink(filepath.Join(s.path(name), mark))
 	}
-	move, _ := os.Readlink(filepath.Join(s.path(name), fenceFile))
 	return move
 }
 
-// Unfence lets tasks use a volume again.
-func (s *Store) Unfence(name string) error {
-	if err := os.Remove(filepath.Join(s.path(name), fenceFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+// MoveOf returns the ID of the move that has fenced a volume or brought it here, or "".
+func (s *Store) MoveOf(name string) string {
+	return cmp.Or(s.mark(name, sourceMark), s.mark(name, targetMark))
+}
+
+// Unmark makes a volume whose move has ended an ordinary one.
+func (s *Store) Unmark(name string) error {
+	for _, mark := range []string{sourceMark, targetMark} {
+		if err := os.Remove(filepath.Join(s.path(name), mark)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
 	}
 	return nil
 }
 
-// notFenced returns ErrMoving for a volume that is fenced.
-func (s *Store) notFenced(name string) error {
-	if s.Fenced(name) != "" {
+// notMoving returns ErrMoving for a volume that a move has marked.
+func (s *Store) notMoving(name string) error {
+	if s.MoveOf(name) != "" {
 		return fmt.Errorf("volume %s %w: wait for the end of the move", name, ErrMoving)
 	}
 	return nil
@@ -98,17 +136,16 @@ func (s *Store) lockUnfenced(ctx context.Context, name string) (*lock, error) {
 		if err != nil {
 			return nil, err
 		}
-		fenced := s.notFenced(name)
 		if _, err := s.Get(name); waited && errors.Is(err, ErrNotFound) {
 			s.unlock(name, l)
 			return nil, fmt.Errorf("volume %s was moved to another node: run the task there", name)
 		}
-		if fenced == nil {
+		if s.mark(name, sourceMark) == "" {
 			return l, nil
 		}
 		s.unlock(name, l)
 		if time.Now().After(limit) || !sleep.For(ctx, 20*time.Millisecond) {
-			return nil, fenced
+			return nil, fmt.Errorf("volume %s %w: run the task on the target when the move has ended", name, ErrMoving)
 		}
 	}
 }
@@ -132,7 +169,7 @@ func (s *Store) Install(ctx context.Context, move, name string, labels map[strin
 	}
 	defer s.unlock(name, l)
 	if old, err := s.Get(name); err == nil {
-		if empty, _ := s.IsEmpty(name); len(old.Options) > 0 || !empty {
+		if !s.isEmpty(old) {
 			return fmt.Errorf("this node has another volume %s: remove it with 'shoal volume rm'", name)
 		}
 		if err := s.unused(ctx, name, l, users); err != nil {
@@ -142,11 +179,14 @@ func (s *Store) Install(ctx context.Context, move, name string, labels map[strin
 			return err
 		}
 	}
-	record, err := json.Marshal(Volume{Name: name, Labels: labels, Created: time.Now(), Move: move})
+	record, err := json.Marshal(Volume{Name: name, Labels: labels, Created: time.Now()})
 	if err != nil {
 		return err
 	}
 	dir := s.staged(move, name)
+	if err := os.Symlink(move, filepath.Join(dir, targetMark)); err != nil && !errors.Is(err, os.ErrExist) {
+		return err
+	}
 	if err := errors.Join(os.Chmod(dir, 0o701), durable.WriteFile(filepath.Join(dir, metaFile), record)); err != nil {
 		return err
 	}
@@ -158,12 +198,6 @@ func (s *Store) Install(ctx context.Context, move, name string, labels map[strin
 	return durable.SyncDir(s.Dir)
 }
 
-// Installed reports whether a move has brought a volume here.
-func (s *Store) Installed(move, name string) bool {
-	v, err := s.Get(name)
-	return err == nil && v.Move == move
-}
-
 // RemoveLeftover removes a volume if a move has fenced it or brought it here. It leaves any other volume alone.
 func (s *Store) RemoveLeftover(ctx context.Context, move, name string, users Users) error {
 	l, err := s.lock(ctx, name)
@@ -171,7 +205,7 @@ func (s *Store) RemoveLeftover(ctx context.Context, move, name string, users Use
 		return err
 	}
 	defer s.unlock(name, l)
-	if s.Fenced(name) != move && !s.Installed(move, name) {
+	if s.MoveOf(name) != move {
 		return nil
 	}
 	if err := s.unused(ctx, name, l, users); err != nil {

@@ -38,8 +38,6 @@ type Volume struct {
 	Anonymous bool `json:"anonymous,omitempty"`
 	// Task is the ID of that task. Earlier versions kept none.
 	Task string `json:"task,omitempty"`
-	// Move is the ID of the move that brought it from another node.
-	Move string `json:"move,omitempty"`
 	// Path is the directory that containers get. It is not kept.
 	Path string `json:"-"`
 }
@@ -239,7 +237,7 @@ func (s *Store) RemoveUnused(ctx context.Context, name string, users func(contex
 		return err
 	}
 	defer s.unlock(name, l)
-	if err := cmp.Or(s.notFenced(name), s.unused(ctx, name, l, users)); err != nil {
+	if err := cmp.Or(s.notMoving(name), s.unused(ctx, name, l, users)); err != nil {
 		return err
 	}
 	return s.remove(name)

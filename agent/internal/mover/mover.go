@@ -55,7 +55,7 @@ type Mover struct {
 	wake chan struct{} // size 1
 	jobs sync.WaitGroup
 
-	fenceMu sync.Mutex // orders fencing with the removal of old fences; taken before mu
+	fenceMu sync.Mutex // orders fencing with the removal of old marks; taken before mu
 
 	mu      sync.Mutex
 	changed uint64                // the managers' last change to this node's volumes or moves; 0: they keep no track
@@ -157,7 +157,7 @@ func (m *Mover) Run(ctx context.Context) {
 		steps, result := m.steps()
 		m.mu.Unlock()
 		req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Index: index, Steps: steps}
-		list, fenced, err := m.list()
+		list, marked, err := m.list()
 		if err != nil {
 			m.cfg.Log.Warn("can't list volumes", "error", err)
 		} else if changed > listedAt || !slices.EqualFunc(list, sent, func(a, b *shoalv1.VolumeCopy) bool { return proto.Equal(a, b) }) {
@@ -188,7 +188,7 @@ func (m *Mover) Run(ctx context.Context) {
 			asked = 0 // the managers need a newer list
 		}
 		m.answered(asked, resp)
-		m.follow(ctx, resp.Moves, fenced)
+		m.follow(ctx, resp.Moves, marked)
 	}
 }
 
@@ -224,25 +224,18 @@ func (m *Mover) answered(asked int, resp *shoalv1.SyncVolumesResponse) {
 	m.news = make(chan struct{})
 }
 
-// list returns the node's named volumes, and the names of those that are fenced.
-func (m *Mover) list() (out []*shoalv1.VolumeCopy, fenced []string, err error) {
-	all, err := m.cfg.Store.List()
+// list returns the node's named volumes, and the names of those that a move has marked.
+func (m *Mover) list() (out []*shoalv1.VolumeCopy, marked []string, err error) {
+	all, err := m.cfg.Store.ListNamed()
 	for _, v := range all {
-		if v.Anonymous {
-			continue
-		}
-		c := &shoalv1.VolumeCopy{Name: v.Name, Mounted: len(v.Options) > 0}
-		if !c.Mounted {
-			c.Empty, _ = m.cfg.Store.IsEmpty(v.Name) // one that can't be read may have data
-		}
-		if out = append(out, c); m.cfg.Store.Fenced(v.Name) != "" {
-			fenced = append(fenced, v.Name)
+		if out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: len(v.Options) > 0}); v.Move != "" {
+			marked = append(marked, v.Name)
 		}
 	}
 	if len(out) > state.MaxNodeVolumes {
-		return nil, fenced, errTooMany
+		return nil, marked, errTooMany
 	}
-	return out, fenced, err
+	return out, marked, err
 }
 
 // steps returns how far the jobs are, and whether the managers still have to hear of a result. m.mu is held.
@@ -256,7 +249,7 @@ func (m *Mover) steps() (steps []*shoalv1.SyncVolumesRequest_Step, result bool) 
 }
 
 // follow starts and ends jobs as the moves need them, and clears what moves that have ended have left.
-func (m *Mover) follow(ctx context.Context, moves []*shoalv1.VolumeMove, fenced []string) {
+func (m *Mover) follow(ctx context.Context, moves []*shoalv1.VolumeMove, marked []string) {
 	want, staged := map[string]func(context.Context, *job){}, []string(nil)
 	ids := map[string]string{}
 	for _, v := range moves {
@@ -268,7 +261,7 @@ func (m *Mover) follow(ctx context.Context, moves []*shoalv1.VolumeMove, fenced 
 			staged = append(staged, v.Id)
 		}
 	}
-	m.unfence(fenced)
+	m.unmark(marked)
 	for key, j := range m.working { // only this goroutine changes the map
 		if want[key] == nil {
 			j.cancel()

@@ -113,24 +113,24 @@ func (m *Mover) fence(ctx context.Context, req *shoalv1.VolumeReadRequest) error
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err == nil && m.move(req.Move) == nil { // it has ended meanwhile, and nobody looks for this fence
-		return errors.Join(notPermitted(req), m.cfg.Store.Unfence(req.Name))
+		return errors.Join(notPermitted(req), m.cfg.Store.Unmark(req.Name))
 	}
 	return err
 }
 
-// unfence frees those of the volumes whose moves have ended.
-func (m *Mover) unfence(fenced []string) {
+// unmark frees those of the volumes whose moves have ended.
+func (m *Mover) unmark(names []string) {
 	m.fenceMu.Lock()
 	defer m.fenceMu.Unlock()
-	for _, name := range fenced {
-		id := m.cfg.Store.Fenced(name)
+	for _, name := range names {
+		id := m.cfg.Store.MoveOf(name)
 		m.mu.Lock()
 		v := m.move(id)
 		m.mu.Unlock()
 		if v != nil {
 			continue
 		}
-		if err := m.cfg.Store.Unfence(name); err != nil {
+		if err := m.cfg.Store.Unmark(name); err != nil {
 			m.cfg.Log.Warn("can't free a volume whose move has ended", "volume", name, "error", err)
 		}
 	}

@@ -84,7 +84,7 @@ func (c *copying) run(ctx context.Context) error {
 // stage returns the volumes that are still to be copied. An earlier agent may have installed some.
 func (c *copying) stage() (volumes []*incoming, err error) {
 	for _, name := range c.of.Volumes {
-		if c.cfg.Store.Installed(c.of.Id, name) {
+		if c.cfg.Store.MoveOf(name) == c.of.Id {
 			continue
 		}
 		v := &incoming{name: name}
