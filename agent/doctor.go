@@ -142,6 +142,7 @@ func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse 
 	if objects != nil {
 		report(check, "names", nameFindings(objects))
 		report(check, "services", serviceFindings(objects))
+		report(check, "volumes", volumeFindings(objects))
 		report(check, "rules", policyFindings(objects))
 	}
 	faults := m.diskFaults()

@@ -22,6 +22,7 @@ type clusterObjects struct {
 	networks []*shoalv1.Network
 	services []*shoalv1.Service
 	tasks    []*shoalv1.Task
+	volumes  *shoalv1.ListVolumesResponse // nil: the leader doesn't say
 }
 
 // doctorObjects asks the leader for its lists, which only managers get: they are nil on a
@@ -60,7 +61,11 @@ func (m *member) doctorObjects(ctx context.Context, lists bool) (o *clusterObjec
 	if err != nil {
 		return nil, unreached, nil
 	}
-	return &clusterObjects{nodes.Msg.Nodes, nets.Msg.Networks, svcs.Msg.Services, tasks.Msg.Tasks}, unreached, nil
+	o = &clusterObjects{nodes: nodes.Msg.Nodes, networks: nets.Msg.Networks, services: svcs.Msg.Services, tasks: tasks.Msg.Tasks}
+	if volumes, err := m.client.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{})); err == nil {
+		o.volumes = volumes.Msg
+	}
+	return o, unreached, nil
 }
 
 // nameFindings reports names that exist twice, from before they were rejected.
@@ -88,6 +93,27 @@ func serviceFindings(o *clusterObjects) []finding {
 	}
 	if out == nil {
 		out = []finding{{"ok", "no problems with services", ""}}
+	}
+	return out
+}
+
+// volumeFindings reports the managers' warnings about volumes, but for those that serviceFindings has.
+func volumeFindings(o *clusterObjects) []finding {
+	if !o.volumes.GetTracked() {
+		return nil
+	}
+	told := map[string]bool{}
+	for _, p := range client.ServiceProblems(o.services, o.tasks) {
+		told[fmt.Sprintf("replica %s.%d %s", p.Service.GetSpec().GetName(), p.Task.Slot, p.Reason)] = true
+	}
+	var out []finding
+	for _, w := range o.volumes.Warnings {
+		if !told[w.Message] {
+			out = append(out, finding{"warn", w.Message, w.Hint})
+		}
+	}
+	if len(o.volumes.Warnings) == 0 {
+		out = []finding{{"ok", "every replica has its data", ""}}
 	}
 	return out
 }

@@ -33,7 +33,11 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 			continue
 		}
 		if t := stuck(of[s.Id]); t != nil {
-			out = append(out, ServiceProblem{s, t, oneLine(t.GetStatus().GetMessage()), serviceHint(s.GetSpec().GetName(), t)})
+			p := ServiceProblem{s, t, oneLine(t.GetStatus().GetMessage()), serviceHint(s.GetSpec().GetName(), t)}
+			if cause, choices, ok := WaitsForData(p.Reason); ok {
+				p.Reason, p.Hint = cause, choices
+			}
+			out = append(out, p)
 		}
 	}
 	slices.SortFunc(out, func(a, b ServiceProblem) int {
@@ -62,8 +66,8 @@ func Short(s *shoalv1.Service) bool {
 	return int(s.Running) < Desired(s) && !(spec.ServiceSpec{Mode: s.GetSpec().GetMode()}).Job()
 }
 
-// stuck returns the newest task that says why a replica is missing: one that failed, or
-// else one that waits.
+// stuck returns the newest task that says why a replica is missing: one that waits for its data, one that failed,
+// or else one that waits.
 func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 	var failed, waits *shoalv1.Task
 	for _, t := range tasks {
@@ -72,6 +76,8 @@ func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 			continue
 		}
 		switch {
+		case strings.HasPrefix(st.GetMessage(), spec.WaitsForData):
+			return t
 		case Ended(t):
 			if failed == nil || t.CreatedMs > failed.CreatedMs {
 				failed = t

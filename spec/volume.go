@@ -34,6 +34,9 @@ const (
 	WaitsForMove = "waits for the move of volume"
 )
 
+// BeforeChoices stands between the cause and the user's choices in a message that begins with WaitsForData.
+const BeforeChoices = "; you can "
+
 // VolumeUse is a named volume that a task mounts, and whose files are on the task's node.
 type VolumeUse struct {
 	Name   string

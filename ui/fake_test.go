@@ -38,6 +38,7 @@ type fake struct {
 	checks   []*shoalv1.DoctorResponse_Check
 	updates  []*shoalv1.UpdateServiceRequest
 	drained  []*shoalv1.UpdateNodeRequest
+	volumes  shoalv1.ListVolumesResponse
 	lists    int // whole lists of tasks that were read
 }
 

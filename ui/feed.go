@@ -45,6 +45,7 @@ type feed struct {
 	services  map[string]string          // IDs by name
 	tasksOf   map[string]map[string]bool // by service ID; "": tasks of their own
 	problems  map[string]problem         // by service ID
+	volumes   volumeProblems
 	managers  managers
 	listsDue  time.Time
 	nodesDue  time.Time
@@ -228,6 +229,9 @@ func (f *feed) readServices(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if f.volumes, err = readVolumes(ctx, f.c); err != nil {
+		return err
+	}
 	f.replace(slices.Collect(maps.Keys(f.services)), slices.Collect(maps.Keys(f.tasksOf[""])), services, tasks)
 	f.listsDue = dueAfter(len(services) + len(tasks))
 	return nil
@@ -270,6 +274,8 @@ func (f *feed) replace(oldNames, oldTasks []string, services []*shoalv1.Service,
 		row := toService(s)
 		if p := serviceProblem(s, of[s.Id], f.nodeNames, time.Now()); p != nil {
 			f.problems[s.Id], row.Problem = *p, p
+		} else if problems := f.volumes[s.GetSpec().GetName()]; len(problems) > 0 {
+			row.Problem = &problems[0]
 		}
 		f.put(key{kindService, s.Id}, row)
 		f.replaceTasks(s.Id, slices.Collect(maps.Keys(f.tasksOf[s.Id])), toTasks(of[s.Id], int(s.Running) < row.Want))
@@ -307,6 +313,7 @@ func (f *feed) replaceTasks(service string, old []string, rows map[string]taskRo
 func (f *feed) report() {
 	found, examined := f.doctor.findings()
 	all := slices.AppendSeq(nodeProblems(f.nodes, found), maps.Values(f.problems))
+	all = append(all, f.volumes.all(f.services)...)
 	if f.managers.Error != "" && !slices.ContainsFunc(all, func(p problem) bool { return p.rank == rankManagers && p.Level == levelError }) {
 		all = append(all, problem{Level: levelError, Title: "The managers don't respond", Text: sentence(f.managers.Error), Hint: "run 'shoal doctor' on a manager", rank: rankManagers})
 	}

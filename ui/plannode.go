@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -45,13 +46,17 @@ func (s *Server) planNode(ctx context.Context, id, to string) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Title = "Drain " + n.Name
-	p.drain(tasks, services, slices.Delete(nodes, i, i+1))
+	volumes, err := c.Volumes(ctx, &shoalv1.ListVolumesRequest{Drain: id})
+	if err != nil {
+		return nil, err
+	}
+	p.Title, p.Lines = "Drain "+n.Name, []string{"The node gets no new tasks."}
+	p.drain(p.drainVolumes(tasks, volumes), services, slices.Delete(nodes, i, i+1), volumes)
 	return p, nil
 }
 
 // drain describes what becomes of a node's tasks.
-func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others []*shoalv1.NodeInfo) {
+func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others []*shoalv1.NodeInfo, volumes *shoalv1.ListVolumesResponse) {
 	specs := map[string]*shoalv1.ServiceSpec{}
 	for _, s := range services {
 		specs[s.Id] = s.Spec
@@ -68,7 +73,7 @@ func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others 
 			homeless = append(homeless, shortName(t))
 		default:
 			move = append(move, shortName(t))
-			if api.ToContainer(t.GetSpec().GetContainer()).WritesNode() {
+			if client.LeavesFiles(t, volumes) {
 				data = append(data, shortName(t))
 			}
 		}
@@ -78,7 +83,6 @@ func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others 
 			*to = append(*to, text+": "+spec.Few(names)+".")
 		}
 	}
-	p.Lines = []string{"The node gets no new tasks."}
 	list(&p.Lines, many(len(move), "replica moves", "replicas move")+" to other nodes, if these have room", move)
 	list(&p.Lines, "Global services stop there", stop)
 	list(&p.Lines, "Tasks without a service stay", stay)

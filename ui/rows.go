@@ -191,7 +191,7 @@ func toTasks(tasks []*shoalv1.Task, lacking bool) map[string]taskRow {
 	}
 	row := func(t *shoalv1.Task) taskRow {
 		st := t.GetStatus()
-		r := taskRow{Name: shortName(t), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(st.GetMessage()), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
+		r := taskRow{Name: shortName(t), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
 			Deaf: deaf(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired

@@ -38,7 +38,7 @@ func serviceProblem(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Name
 	slices.SortFunc(d.tasks, func(a, b *shoalv1.Task) int {
 		return cmp.Or(cmp.Compare(b.CreatedMs, a.CreatedMs), cmp.Compare(a.Id, b.Id))
 	})
-	for _, find := range []func() *problem{d.pausedUpdate, d.unplaced, d.failing, d.notReady, d.nodeFault, d.rolledBack} {
+	for _, find := range []func() *problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.notReady, d.nodeFault, d.rolledBack} {
 		p := find()
 		if p == nil {
 			continue

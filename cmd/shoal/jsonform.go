@@ -94,6 +94,7 @@ type taskJSON struct {
 	NotBefore   time.Time        `json:"not_before,omitzero"`
 	NodeName    string           `json:"node_name"`
 	Faults      []nodeFault      `json:"faults,omitempty"`
+	VolumeNote  string           `json:"volume_note,omitempty"`
 }
 
 type attachmentJSON struct {
@@ -110,7 +111,7 @@ func toTaskJSON(t *shoalv1.Task, nodes, nets names) (taskJSON, error) {
 	v, err := api.ToTask(t)
 	v.Spec.RegistryAuth = "" // it is to be seen nowhere
 	out := taskJSON{Task: v, Status: taskStatusJSON{v.Status, instant(v.Status.At)}, Created: instant(v.Created), NotBefore: instant(v.NotBefore),
-		NodeName: nodes[v.Node], Faults: nodeFaults(t.Faults)}
+		NodeName: nodes[v.Node], Faults: nodeFaults(t.Faults), VolumeNote: t.VolumeNote}
 	for _, a := range v.Attachments {
 		out.Attachments = append(out.Attachments, attachmentJSON{a, nets.Of(a.Network)})
 	}

@@ -207,7 +207,11 @@ func (c *cli) nodePs() *cobra.Command {
 func (c *cli) nodeUpdate() *cobra.Command {
 	var name, role, availability string
 	var add, rm []string
+	var detach, quiet bool
 	cmd := &cobra.Command{Use: "update NODE", Short: "Change a node's name, role, availability or labels", Args: exactly(1),
+		Long: `Update changes a node. A drain moves the node's replicas to other nodes. A replica that
+has a volume of its own takes it along, and the command waits for that. It fails if such a
+replica has to stay because no other node has room.`,
 		Example: `  shoal node update --availability drain node2     # move its replicas to other nodes
   shoal node update --role manager node3
   shoal node update --label-add disk=ssd node1
@@ -228,6 +232,12 @@ func (c *cli) nodeUpdate() *cobra.Command {
 			if req.SetLabels, err = labels(add); err != nil {
 				return usageError(cmd, err)
 			}
+			var d *drain
+			if availability == spec.AvailabilityDrain {
+				if d, err = c.planDrain(cmd.Context(), req.Ref); err != nil {
+					return err
+				}
+			}
 			resp, err := c.control().UpdateNode(cmd.Context(), connect.NewRequest(req))
 			if err != nil {
 				return err
@@ -237,10 +247,17 @@ func (c *cli) nodeUpdate() *cobra.Command {
 					return err
 				}
 			}
+			if d != nil {
+				if err := c.followDrain(cmd.Context(), d, detach, quiet); err != nil {
+					return err
+				}
+			}
 			fmt.Fprintln(c.out, resp.Msg.Node.Name)
 			return nil
 		}}
 	f := cmd.Flags()
+	f.BoolVarP(&detach, "detach", "d", false, "don't wait for the volumes that a drain moves")
+	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	f.StringVar(&name, "name", "", "rename the node in the cluster")
 	f.StringVar(&role, "role", "", "role of the node: manager or worker")
 	f.StringVar(&availability, "availability", "", "availability of the node: active, pause (no new tasks) or drain (move all tasks away)")

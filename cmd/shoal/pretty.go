@@ -120,6 +120,7 @@ func prettyService(w io.Writer, s *shoalv1.Service, nets names) error {
 	for _, m := range t.Mounts {
 		p.line(1, "Mount", fmt.Sprintf("%s %s at %s", m.Type, m.Source, m.Target))
 	}
+	p.line(1, "On Missing Volume", v.Spec.OnMissingVolume)
 	for _, r := range t.Secrets {
 		p.line(1, "Secret", r.Name+" at "+r.Path(spec.KindSecret, t.Image != ""))
 	}

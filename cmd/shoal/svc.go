@@ -190,6 +190,7 @@ func (c *cli) svcCreate() *cobra.Command {
 	var detach, quiet, tty bool
 	var restartDelay, restartWindow, listenTimeout time.Duration
 	var prefs []string
+	var onMissing string
 	var secrets, configs []string
 	var policy, back policyFlags
 	var balance balanceFlags
@@ -264,6 +265,11 @@ or nerdctl on its networks that have the labels.`,
 			if req.Balance, err = balance.apply(nil); err != nil {
 				return usageError(cmd, err)
 			}
+			if cmd.Flags().Changed("on-missing-volume") {
+				if req.OnMissingVolume, err = spec.ParseOnMissingVolume(onMissing); err != nil {
+					return usageError(cmd, err)
+				}
+			}
 			ports, err := client.ParsePublishes(tf.publish, spec.PortIngress)
 			if err != nil {
 				return usageError(cmd, err)
@@ -283,6 +289,7 @@ or nerdctl on its networks that have the labels.`,
 				return err
 			}
 			fmt.Fprintln(c.out, svc.Id)
+			c.warnOfVolumes(cmd.Context(), svc)
 			if detach {
 				return nil
 			}
@@ -293,6 +300,7 @@ or nerdctl on its networks that have the labels.`,
 	policy.add(cmd, "update")
 	back.add(cmd, "rollback")
 	balance.add(cmd)
+	addOnMissingVolume(cmd, &onMissing)
 	f.SetInterspersed(false) // what follows the program is the program's, as in Docker
 	f.StringVar(&req.Name, "name", "", "service name, which is also its DNS name")
 	f.Int32Var(&req.Replicas, "replicas", 1, "number of tasks")
@@ -419,6 +427,9 @@ func (c *cli) converge(ctx context.Context, s *shoalv1.Service, quiet bool) erro
 	})
 	if open {
 		fmt.Fprintln(c.err)
+	}
+	if err == nil {
+		c.warnOfNotes(ctx, s)
 	}
 	return err
 }
@@ -625,7 +636,7 @@ func (c *cli) taskListing() *taskListing {
 		if o := t.GetSpec().GetOwner(); o != nil {
 			return strings.TrimSuffix("container of "+ownerText(o)+": "+t.GetStatus().GetMessage(), ": ")
 		}
-		return t.GetStatus().GetMessage()
+		return client.Note(t)
 	}
 	l.listing = listing[task]{
 		id:     func(t task) string { return t.Id },

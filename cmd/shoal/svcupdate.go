@@ -33,7 +33,7 @@ func (c *cli) svcUpdate() *cobra.Command {
 	var grace, restartDelay, restartWindow, listenTimeout time.Duration
 	var prefAdd, prefRm []string
 	var maxPerNode, maxConcurrent int32
-	var restartCondition string
+	var restartCondition, onMissing string
 	var restartMax int32
 	var health healthFlags
 	var resources resourceFlags
@@ -363,6 +363,12 @@ remaining old replicas keep running (--update-failure-action). Another update re
 				}
 				changed = true
 			}
+			if f.Changed("on-missing-volume") {
+				if sp.OnMissingVolume, err = spec.ParseOnMissingVolume(onMissing); err != nil {
+					return usageError(cmd, err)
+				}
+				changed = true
+			}
 			if policy.given() || back.given() {
 				sp.Update, sp.Rollback = policy.apply(sp.Update, sp.Task), back.apply(sp.Rollback, sp.Task)
 				changed = true
@@ -382,6 +388,9 @@ remaining old replicas keep running (--update-failure-action). Another update re
 				return err
 			}
 			fmt.Fprintln(c.out, sp.Name)
+			if f.Changed("on-missing-volume") {
+				c.warnOfVolumes(ctx, updated)
+			}
 			if updated.GetUpdateStatus().GetState() == spec.Updating && sp.Update.GetOrder() != spec.StopFirst &&
 				slices.ContainsFunc(sp.Ports, func(p *shoalv1.Port) bool { return p.Mode == spec.PortHost }) {
 				fmt.Fprintf(c.err, "shoal: service %s publishes ports with mode=host: if the port is free on no other node, a replica is stopped before its replacement starts\n", sp.Name)
@@ -396,6 +405,7 @@ remaining old replicas keep running (--update-failure-action). Another update re
 	policy.add(cmd, "update")
 	back.add(cmd, "rollback")
 	balance.add(cmd)
+	addOnMissingVolume(cmd, &onMissing)
 	f.StringArrayVar(&attachAdd, "attach-add", nil, "add a selector of attached containers, label=KEY or label=KEY=VALUE (repeatable)")
 	f.StringArrayVar(&attachRm, "attach-rm", nil, "remove a selector of attached containers (repeatable)")
 	f.BoolVar(&force, "force", false, "force update even if no changes require it")

@@ -14,7 +14,7 @@ import (
 )
 
 func (c *cli) volumeCmd() *cobra.Command {
-	cmd := group("volume", "Manage the volumes of a node", nil, c.volumeCreate(), c.volumeLs(), c.volumeInspect(), c.volumeRm(), c.volumePrune(), c.volumeExport(), c.volumeImport())
+	cmd := group("volume", "Manage volumes", nil, c.volumeCreate(), c.volumeLs(), c.volumeInspect(), c.volumeRm(), c.volumePrune(), c.volumeExport(), c.volumeImport(), c.volumeMove())
 	cmd.Example = "  shoal volume create data\n  shoal run --rm -v data:/data debian ls /data"
 	return cmd
 }
@@ -96,9 +96,15 @@ func (c *cli) volumesOf(cmd *cobra.Command, node string) (string, *shoalv1.Volum
 
 func (c *cli) volumeLs() *cobra.Command {
 	var node string
-	var quiet bool
-	cmd := &cobra.Command{Use: "ls", Short: "List volumes", Example: "  shoal volume ls --node node2", Aliases: []string{"list"}, Args: exactly(0),
+	var quiet, allNodes bool
+	cmd := &cobra.Command{Use: "ls", Short: "List volumes", Example: "  shoal volume ls --node node2\n  shoal volume ls --all-nodes", Aliases: []string{"list"}, Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if allNodes && node != "" {
+				return usageError(cmd, errors.New("use either --node or --all-nodes"))
+			}
+			if allNodes {
+				return c.listCopies(cmd.Context(), quiet)
+			}
 			_, resp, err := c.volumesOf(cmd, node)
 			if err != nil {
 				return err
@@ -126,6 +132,7 @@ func (c *cli) volumeLs() *cobra.Command {
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "only display names")
+	cmd.Flags().BoolVar(&allNodes, "all-nodes", false, "list the named volumes of all nodes, and the services that write to them")
 	c.outputFlag(cmd, "json")
 	c.onNode(cmd, &node)
 	return cmd

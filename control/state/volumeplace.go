@@ -152,7 +152,7 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, string) {
 		i, _ := among(func(n *node) bool { return !slices.ContainsFunc(bound, func(d data) bool { return !d.on(n.ID) }) })
 		if i < 0 {
 			cause, hint := p.dataOutOfReach(sv, bound)
-			return -1, spec.WaitsForData + ": " + cause + ": " + hint
+			return -1, spec.WaitsForData + ": " + cause + spec.BeforeChoices + hint
 		}
 		return i, ""
 	}

@@ -1,0 +1,251 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/docker/go-units"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	movePoll = 100 * time.Millisecond
+	// moveTimeout bounds the wait for managers, and for a move after its copy. The managers end a copy that hangs.
+	moveTimeout = 5 * time.Minute
+	// drainIdle bounds the wait for a drain that has volumes left, and doesn't move any.
+	drainIdle = time.Minute
+)
+
+// ErrGoesOn marks the error of a wait that has ended before the move or drain, which the managers go on with.
+var ErrGoesOn = errors.New("it goes on")
+
+type goesOn struct{ error }
+
+func (goesOn) Is(target error) bool { return target == ErrGoesOn }
+
+// Volumes returns what the managers know of volumes. With an older leader the answer is empty, and not Tracked.
+func (c *Client) Volumes(ctx context.Context, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
+	resp, err := c.Control.ListVolumes(ctx, connect.NewRequest(req))
+	code := connect.CodeOf(err)
+	if code == connect.CodeUnimplemented || code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "runs an older version") {
+		return &shoalv1.ListVolumesResponse{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg, nil
+}
+
+// MoveVolume begins or cancels the move of a volume. It retries if the agent or the leader restarts.
+func (c *Client) MoveVolume(ctx context.Context, req *shoalv1.MoveVolumeRequest) (*shoalv1.VolumeMove, error) {
+	req.Id = spec.NewID()
+	resp, _, err := sure(ctx, func() (*connect.Response[shoalv1.MoveVolumeResponse], error) {
+		return c.Control.MoveVolume(ctx, connect.NewRequest(req))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg.GetMove(), nil
+}
+
+// MoveLine says how far a move is, like "pg: copying to node2: 40% of 2.1GB".
+func MoveLine(m *shoalv1.VolumeMove) string {
+	var what string
+	switch m.GetPhase() {
+	case spec.MoveCopying:
+		if what = "copying to " + m.ToName; m.TotalBytes > 0 {
+			what += fmt.Sprintf(": %.0f%% of %s", 100*float64(m.CopiedBytes)/float64(m.TotalBytes),
+				units.HumanSizeWithPrecision(float64(m.TotalBytes), 3))
+		}
+	case spec.MoveStopping:
+		what = "stopping what uses it on " + m.FromName
+	case spec.MoveFinishing:
+		what = "copying and verifying the last changes"
+	case spec.MoveStarting:
+		what = "starting what uses it on " + m.ToName
+	case spec.MoveRemoving:
+		what = "removing the old copy on " + m.FromName
+	case spec.MoveDone:
+		what = strings.TrimSuffix("on "+m.ToName+"; "+m.Message, "; ")
+	default:
+		what = fmt.Sprintf("the move to %s failed: %s", m.GetToName(), m.GetMessage())
+	}
+	return strings.Join(m.GetVolumes(), ", ") + ": " + what
+}
+
+// pollVolumes calls look with the managers' answers until it returns true or an error.
+func (c *Client) pollVolumes(ctx context.Context, req *shoalv1.ListVolumesRequest, look func(*shoalv1.ListVolumesResponse) (bool, error)) error {
+	for answered := time.Now(); ; {
+		resp, err := c.Volumes(ctx, req)
+		if err == nil {
+			if done, err := look(resp); done || err != nil {
+				return err
+			}
+			answered = time.Now()
+		} else if ctx.Err() == nil && (!IsRetryable(err) && !isCut(err) || time.Since(answered) > moveTimeout) {
+			return goesOn{fmt.Errorf("the move goes on, but its progress is unknown: %w", err)}
+		}
+		if !sleep.For(ctx, movePoll) {
+			return goesOn{errors.New("the move goes on: 'shoal volume ls --all-nodes' shows how far it is")}
+		}
+	}
+}
+
+// moveClock finds a move that stays in one of its last phases for too long.
+type moveClock struct {
+	at    string
+	since time.Time
+}
+
+func (k *moveClock) check(m *shoalv1.VolumeMove) error {
+	if at := m.Id + m.Phase; at != k.at {
+		k.at, k.since = at, time.Now()
+	}
+	if (m.Phase == spec.MoveStarting || m.Phase == spec.MoveRemoving) && time.Since(k.since) > moveTimeout {
+		return goesOn{fmt.Errorf("%s: this has not ended after %s: see 'shoal doctor'", MoveLine(m), moveTimeout)}
+	}
+	return nil
+}
+
+// AwaitMove waits until a move has ended, and calls show whenever it has looked. It fails unless the volumes are on
+// the target alone, and their replicas run there.
+func (c *Client) AwaitMove(ctx context.Context, move *shoalv1.VolumeMove, show func(*shoalv1.VolumeMove)) error {
+	var clock moveClock
+	look := func(m *shoalv1.VolumeMove) (bool, error) {
+		switch {
+		case m.Phase == spec.MoveFailed:
+			return true, fmt.Errorf("volume %s stays on %s: %s", strings.Join(m.Volumes, ", "), m.FromName, m.Message)
+		case m.Phase == spec.MoveDone && m.Message != "":
+			return true, keptError(m)
+		}
+		show(m)
+		return m.Phase == spec.MoveDone, clock.check(m)
+	}
+	if done, err := look(move); done {
+		return err
+	}
+	return c.pollVolumes(ctx, &shoalv1.ListVolumesRequest{}, func(resp *shoalv1.ListVolumesResponse) (bool, error) {
+		i := slices.IndexFunc(resp.Moves, func(m *shoalv1.VolumeMove) bool { return m.Id == move.Id })
+		if i < 0 {
+			return true, errors.New("the managers no longer know the move: see 'shoal volume ls --all-nodes'")
+		}
+		return look(resp.Moves[i])
+	})
+}
+
+func keptError(m *shoalv1.VolumeMove) error {
+	return goesOn{fmt.Errorf("volume %s is on %s now, but %s: see 'shoal doctor'", strings.Join(m.Volumes, ", "), m.ToName, m.Message)}
+}
+
+// AwaitDrain waits until the drain of a node, by its ID, has moved the volumes of its replicas. before is the answer
+// of Volumes for the node from before the drain. It calls show with each move whenever it has looked, and fails if a
+// replica has to stay.
+func (c *Client) AwaitDrain(ctx context.Context, node string, before *shoalv1.ListVolumesResponse, show func(*shoalv1.VolumeMove)) error {
+	d := &draining{node: node, show: show, ended: map[string]bool{}, left: map[string]bool{}, busy: time.Now()}
+	for _, m := range before.GetMoves() {
+		d.ended[m.Id] = m.Phase == spec.MoveDone || m.Phase == spec.MoveFailed
+	}
+	d.note(before.GetDrained())
+	return c.pollVolumes(ctx, &shoalv1.ListVolumesRequest{Drain: node}, func(resp *shoalv1.ListVolumesResponse) (bool, error) {
+		if nodes, _, err := c.Nodes(ctx, node); err == nil && nodes[0].Availability != spec.AvailabilityDrain {
+			return true, fmt.Errorf("node %s was set to %s in the meantime", nodes[0].Name, nodes[0].Availability)
+		}
+		return d.look(resp)
+	})
+}
+
+// draining follows a drain.
+type draining struct {
+	node  string
+	show  func(*shoalv1.VolumeMove)
+	ended map[string]bool // IDs of moves
+	left  map[string]bool // names of the volumes that are to leave
+	busy  time.Time       // when a move was last seen to run
+	clock moveClock
+	kept  error
+}
+
+// note adds the volumes that are to leave. It returns whether one can, and why others can't.
+func (d *draining) note(replicas []*shoalv1.ListVolumesResponse_Drained) (moves bool, stuck []string) {
+	for _, r := range replicas {
+		switch r.Outcome {
+		case spec.DrainMoves:
+			d.left[r.Volume], moves = true, true
+		case spec.DrainStays:
+			d.left[r.Volume], stuck = true, append(stuck, r.Message)
+		default:
+			delete(d.left, r.Volume)
+		}
+	}
+	return moves, stuck
+}
+
+func (d *draining) look(resp *shoalv1.ListVolumesResponse) (done bool, err error) {
+	var running *shoalv1.VolumeMove
+	for _, m := range resp.Moves {
+		if m.From != d.node || d.ended[m.Id] {
+			continue
+		}
+		d.show(m)
+		if d.ended[m.Id] = m.Phase == spec.MoveDone || m.Phase == spec.MoveFailed; !d.ended[m.Id] {
+			running = m
+		} else if m.Phase == spec.MoveDone {
+			for _, name := range m.Volumes {
+				delete(d.left, name)
+			}
+			if m.Message != "" {
+				d.kept = keptError(m)
+			}
+		}
+	}
+	moves, stuck := d.note(resp.Drained)
+	switch {
+	case running != nil:
+		d.busy = time.Now()
+		return false, d.clock.check(running)
+	case len(d.left) == 0:
+		return true, d.kept
+	case len(stuck) > 0 && !moves:
+		return true, goesOn{fmt.Errorf("%s; the drain goes on when a node can take it", strings.Join(stuck, "; "))}
+	case time.Since(d.busy) > drainIdle:
+		return true, goesOn{errors.New("not all volumes have left the node yet: see 'shoal doctor'")}
+	}
+	return false, nil
+}
+
+// LeavesFiles reports whether a replica on a drained node writes to a directory or volume of the node about which
+// the managers' answer for that drain says nothing.
+func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
+	c := api.ToContainer(t.GetSpec().GetContainer())
+	if drain.GetTracked() {
+		c.Mounts = slices.DeleteFunc(c.Mounts, func(m spec.Mount) bool { return m.Type == spec.MountVolume && !spec.VolumeBind(m.DriverOpts) })
+	}
+	return t.Desired == spec.DesiredRunning && c.WritesNode()
+}
+
+// Note returns what a task's node says of it, and what the managers say of its volumes.
+func Note(t *shoalv1.Task) string {
+	message := t.GetStatus().GetMessage()
+	if message != "" && t.VolumeNote != "" {
+		message += "; "
+	}
+	return message + t.VolumeNote
+}
+
+// WaitsForData splits the message of a replica that waits for its data into the cause, and the user's choices. It
+// returns false for any other message.
+func WaitsForData(message string) (cause, choices string, ok bool) {
+	if !strings.HasPrefix(message, spec.WaitsForData) {
+		return "", "", false
+	}
+	return strings.Cut(message, spec.BeforeChoices)
+}
