@@ -62,7 +62,7 @@ test-vms: ## the package on three machines in QEMU: killed, booted anew, upgrade
 test-long: ## end-to-end tests that take minutes each: kills, attacks, Docker's command lines, examples in images
 	@scripts/test long
 
-test-data: ## databases on volumes, updated, drained and killed 50 times under writes
+test-data: ## databases on volumes, updated, drained, moved and killed many times under writes
 	@scripts/test data
 
 test-clients: ## the newest docker command, Traefik's provider, Prometheus and docker-py at docker.sock; answers compared with a swarm's
