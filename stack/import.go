@@ -62,6 +62,9 @@ func createLine(b Blob) string {
 	for _, k := range slices.Sorted(maps.Keys(b.Labels)) {
 		line += " -l " + k + "=" + b.Labels[k]
 	}
+	if b.Template != "" {
+		line += " --template-driver " + b.Template
+	}
 	return line + " " + b.Name + " FILE"
 }
 

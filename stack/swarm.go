@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -26,6 +27,8 @@ type Swarm struct {
 	Objects *Objects
 	// Volumes have data, which don't come along. They are sorted by name.
 	Volumes []string
+	// Warnings say what differs from the swarm after an import.
+	Warnings []string
 }
 
 // ReadSwarm asks a manager of a swarm, at an address as in $DOCKER_HOST. It changes nothing
@@ -47,28 +50,41 @@ func ReadSwarm(ctx context.Context, host string) (*Swarm, error) {
 	var networks []network.Inspect
 	var secrets []swarm.Secret
 	var configs []swarm.Config
-	var services []swarm.Service
+	var services []swarmService
 	for path, into := range map[string]any{"/nodes": &nodes, "/networks": &networks, "/secrets": &secrets, "/configs": &configs, "/services": &services} {
 		if err := e.get(ctx, path, into); err != nil {
 			return nil, err
 		}
 	}
+	from, err := e.origin(ctx, nodes, networks, services)
+	if err != nil {
+		return nil, err
+	}
 	out := &Swarm{Objects: &Objects{}}
+	warn := func(kind, name string, warnings []string) {
+		for _, w := range warnings {
+			out.Warnings = append(out.Warnings, kind+" "+name+": "+w)
+		}
+	}
 	o := out.Objects
 	for _, n := range nodes {
 		if len(n.Spec.Labels) > 0 {
 			o.Nodes = append(o.Nodes, Node{n.Description.Hostname, n.Spec.Labels})
 		}
 	}
-	names := map[string]string{} // of networks, by ID
 	for _, n := range networks {
-		names[n.ID] = n.Name
 		if n.Scope == "swarm" && !n.Ingress {
-			o.Networks = append(o.Networks, toRequest(n))
+			req, warnings := docker.FitNetwork(toRequest(n))
+			o.Networks = append(o.Networks, req)
+			warn("network", n.Name, warnings)
 		}
 	}
 	for _, s := range secrets {
-		o.Blobs = append(o.Blobs, Blob{Kind: spec.KindSecret, Name: s.Spec.Name, Labels: s.Spec.Labels, Hidden: true})
+		b := Blob{Kind: spec.KindSecret, Name: s.Spec.Name, Labels: s.Spec.Labels, Hidden: true}
+		if s.Spec.Templating != nil {
+			b.Template = s.Spec.Templating.Name
+		}
+		o.Blobs = append(o.Blobs, b)
 	}
 	for _, c := range configs {
 		b := Blob{Kind: spec.KindConfig, Name: c.Spec.Name, Labels: c.Spec.Labels, Data: c.Spec.Data}
@@ -78,11 +94,11 @@ func ReadSwarm(ctx context.Context, host string) (*Swarm, error) {
 		o.Blobs = append(o.Blobs, b)
 	}
 	for _, s := range services {
-		for i, n := range s.Spec.TaskTemplate.Networks {
-			s.Spec.TaskTemplate.Networks[i].Target = cmp.Or(names[n.Target], n.Target)
+		adapted, warnings, ok := from.adapt(s)
+		if warn("service", s.Spec.Name, warnings); !ok {
+			continue
 		}
-		s.Spec.TaskTemplate.ForceUpdate = 0
-		o.Services = append(o.Services, Service{Spec: s.Spec})
+		o.Services = append(o.Services, Service{Spec: adapted})
 		if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 			for _, m := range c.Mounts {
 				if m.Type == "volume" && m.Source != "" {
@@ -91,6 +107,7 @@ func ReadSwarm(ctx context.Context, host string) (*Swarm, error) {
 			}
 		}
 	}
+	slices.Sort(out.Warnings)
 	slices.Sort(out.Volumes)
 	out.Volumes = slices.Compact(out.Volumes)
 	slices.SortFunc(o.Nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
@@ -100,9 +117,51 @@ func ReadSwarm(ctx context.Context, host string) (*Swarm, error) {
 	return out, nil
 }
 
+// origin returns what services refer to by ID.
+func (e *engine) origin(ctx context.Context, nodes []swarm.Node, networks []network.Inspect, services []swarmService,
+) (origin, error) {
+	o := origin{nodes: map[string]string{}, networks: map[string]network.Inspect{}, tasks: map[string][]swarm.Task{}}
+	for _, n := range nodes {
+		o.nodes[n.ID] = n.Description.Hostname
+	}
+	for _, n := range networks {
+		o.networks[n.ID] = n
+	}
+	var tasks []swarm.Task
+	if err := e.get(ctx, "/tasks", &tasks); err != nil && !errors.As(err, new(absent)) {
+		return o, err
+	}
+	// The networks host and bridge have IDs in services that the list of networks lacks.
+	for _, t := range tasks {
+		o.tasks[t.ServiceID] = append(o.tasks[t.ServiceID], t)
+		for _, a := range t.NetworksAttachments {
+			if _, ok := o.networks[a.Network.ID]; !ok {
+				o.networks[a.Network.ID] = network.Inspect{Network: network.Network{Name: a.Network.Spec.Name}}
+			}
+		}
+	}
+	for _, s := range services {
+		for _, a := range slices.Concat(s.Spec.TaskTemplate.Networks, s.Spec.Networks) {
+			n, ok := o.networks[a.Target]
+			if ok {
+				continue
+			}
+			if err := e.get(ctx, "/networks/"+url.PathEscape(a.Target), &n); err != nil && !errors.As(err, new(absent)) {
+				return o, err
+			}
+			o.networks[a.Target] = n
+		}
+	}
+	return o, nil
+}
+
+// absent is the error of a request for something that the engine doesn't have.
+type absent struct{ error }
+
 // toRequest is what asks for a network like one that exists.
 func toRequest(n network.Inspect) networkRequest {
 	out := networkRequest{Name: n.Name, Driver: n.Driver, Internal: n.Internal, Attachable: n.Attachable, Labels: n.Labels, Options: n.Options}
+	out.EnableIPv6 = &n.EnableIPv6
 	delete(out.Options, "com.docker.network.driver.overlay.vxlanid_list") // which the swarm has given it
 	if len(n.IPAM.Config) > 0 {
 		out.IPAM = &network.IPAM{Driver: n.IPAM.Driver, Config: n.IPAM.Config}
@@ -161,7 +220,11 @@ func (e *engine) get(ctx context.Context, path string, into any) error {
 	if resp.StatusCode != http.StatusOK {
 		var said struct{ Message string }
 		_ = json.NewDecoder(body).Decode(&said)
-		return fmt.Errorf("the Docker engine at %s refuses GET %s: %s", e.host, path, cmp.Or(said.Message, resp.Status))
+		err := fmt.Errorf("the Docker engine at %s refuses GET %s: %s", e.host, path, cmp.Or(said.Message, resp.Status))
+		if resp.StatusCode == http.StatusNotFound {
+			return absent{err}
+		}
+		return err
 	}
 	if err := json.NewDecoder(body).Decode(into); err != nil {
 		return fmt.Errorf("the answer of %s to GET %s can't be read: %w", e.host, path, err)

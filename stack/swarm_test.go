@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,5 +101,72 @@ func TestNoSwarm(t *testing.T) {
 		if _, err := ReadSwarm(t.Context(), host); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", host, err, want)
 		}
+	}
+}
+
+// TestAdapted: a service keeps its meaning, though IDs and chosen ports are those of the swarm.
+func TestAdapted(t *testing.T) {
+	service := func(name, spec, more string) string {
+		return fmt.Sprintf(`{"ID": %q, "Spec": {"Name": %[1]q, %s}%s}`, name, spec, more)
+	}
+	task := func(service, state string) string {
+		return fmt.Sprintf(`{"ServiceID": %q, "Status": {"State": %q}}`, service, state)
+	}
+	const once = `"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"RestartPolicy": {"Condition": "none"}}`
+	answers := map[string]string{
+		"/info": `{"Swarm": {"ControlAvailable": true}}`, "/secrets": `[]`, "/configs": `[]`,
+		"/nodes": `[{"ID": "n1", "Description": {"Hostname": "node1"}}]`,
+		"/networks": `[{"Id": "local", "Name": "host", "Scope": "local"},
+			{"Id": "a1", "Name": "app", "Scope": "swarm", "Driver": "overlay"}]`,
+		"/networks/b1": `{"Id": "b1", "Name": "bridge", "Scope": "swarm"}`,
+		"/services": "[" + strings.Join([]string{
+			service("host", `"TaskTemplate": {"Networks": [{"Target": "h1"}]}`, ""),
+			service("bridge", `"TaskTemplate": {"Networks": [{"Target": "b1"}]}`, ""),
+			service("old", `"Networks": [{"Target": "a1"}]`, ""),
+			service("pinned", `"TaskTemplate": {"Placement": {"Constraints": ["node.id == n1", "node.id!=gone"]}}`, ""),
+			service("ports", `"EndpointSpec": {"Ports": [{"TargetPort": 80, "PublishedPort": 8080}, {"TargetPort": 80}]}`,
+				`, "Endpoint": {"Ports": [{"Protocol": "tcp", "TargetPort": 80, "PublishedPort": 8080},
+					{"Protocol": "tcp", "TargetPort": 80, "PublishedPort": 30005}]}`),
+			service("done", `"Mode": {"ReplicatedJob": {}}`, ""),
+			service("busy", `"Mode": {"ReplicatedJob": {}}`, ""),
+			service("everywhere", `"Mode": {"GlobalJob": {}}`, ""),
+			service("once", once, ""),
+			service("server", once, ""),
+		}, ",") + "]",
+		"/tasks": "[" + strings.Join([]string{task("done", "failed"), task("done", "complete"), task("busy", "complete"),
+			task("busy", "running"), task("everywhere", "complete"), task("once", "complete"), task("server", "running"),
+			`{"NetworksAttachments": [{"Network": {"ID": "h1", "Spec": {"Name": "host"}}}]}`}, ",") + "]",
+	}
+	s, err := ReadSwarm(t.Context(), engineOf(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write([]byte(answers[r.URL.Path]))
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, v := range s.Objects.Services {
+		own, _, err := docker.ToServiceSpec(v.Spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		line := fmt.Sprintf("%s %d", own.Name, own.Replicas)
+		for _, n := range own.Networks {
+			line += " " + n.Network
+		}
+		for _, p := range own.Ports {
+			line += fmt.Sprint(" ", p.Published)
+		}
+		got = append(got, strings.Join(append([]string{line}, own.Constraints...), " "))
+	}
+	const want = "bridge 1 default, busy 1, done 0, host 1 host, old 1 app, once 0, " +
+		"pinned 1 node.hostname==node1 node.id!=gone, ports 1 8080 30005, server 1"
+	if got := strings.Join(got, ", "); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	warnings := []string{"service bridge: network default", "service busy: the job runs", "service done: it has completed",
+		"service everywhere: it has completed on the swarm, so it is not imported", "service once: it has completed",
+		"service pinned: constraint node.id == n1 becomes", "service pinned: constraint node.id!=gone names no node"}
+	if !slices.EqualFunc(s.Warnings, warnings, strings.HasPrefix) {
+		t.Errorf("warnings %q, want %q", s.Warnings, warnings)
 	}
 }

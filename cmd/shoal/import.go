@@ -38,6 +38,7 @@ secrets or the data of volumes.`,
 			if err != nil {
 				return err
 			}
+			plan.Warnings = append(s.Warnings, plan.Warnings...)
 			if len(s.Volumes) > 0 {
 				plan.Warnings = append(plan.Warnings, "the data of volumes have to be copied: "+strings.Join(s.Volumes, ", "))
 			}
