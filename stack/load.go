@@ -47,7 +47,28 @@ type File struct {
 }
 
 // Load reads stack files. An error names the file and the line.
+//
+// Load returns when its context ends. A read of a terminal or a pipe can't be cancelled, so that read goes on in
+// the background until its input ends.
 func Load(ctx context.Context, o Options) (*File, error) {
+	type result struct {
+		file *File
+		err  error
+	}
+	done := make(chan result, 1)
+	go func() {
+		f, err := load(ctx, o)
+		done <- result{f, err}
+	}()
+	select {
+	case r := <-done:
+		return r.file, r.err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("interrupted while reading the stack files: %w", ctx.Err())
+	}
+}
+
+func load(ctx context.Context, o Options) (*File, error) {
 	s, err := reader.Read(ctx, reader.Options(o))
 	if err != nil {
 		return nil, err

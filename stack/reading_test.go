@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -292,8 +293,13 @@ func TestRaw(t *testing.T) {
 
 func TestLoadEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := Load(ctx, Options{Files: []string{"-"}, Stdin: strings.NewReader(shop)}); !errors.Is(err, context.Canceled) {
+	in, terminal := io.Pipe()
+	defer func() { _ = terminal.Close() }()
+	go func() {
+		_, _ = terminal.Write([]byte(shop)) // returns when Load has read it, and waits for more
+		cancel()
+	}()
+	if _, err := Load(ctx, Options{Files: []string{"-"}, Stdin: in}); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v, want the context's error", err)
 	}
 }

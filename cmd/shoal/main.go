@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -38,9 +39,46 @@ func main() {
 		os.Exit(code)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	stop := exitAfterSignal(ctx, cancel, os.Args[1:])
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
+	stop()
 	cancel()
 	os.Exit(code)
+}
+
+// readers are the commands that read the user's files, with the time that each gets to end after a signal. Opening
+// a pipe and reading a terminal can't be cancelled. The commands that change the cluster may need 5 s to learn
+// whether their last request took effect.
+var readers = map[string]time.Duration{
+	"shoal stack config":  200 * time.Millisecond,
+	"shoal stack deploy":  6 * time.Second,
+	"shoal secret create": 6 * time.Second,
+	"shoal secret update": 6 * time.Second,
+	"shoal config create": 6 * time.Second,
+	"shoal config update": 6 * time.Second,
+}
+
+// exitInterrupted is the status of a command that a signal has ended, as in shells.
+const exitInterrupted = 130
+
+// exitAfterSignal ends the process if one of the readers doesn't end in time after a signal, or gets a second
+// signal. release stops catching signals. The returned function stops the watch.
+func exitAfterSignal(ctx context.Context, release func(), args []string) (stop func()) {
+	cmd, _, err := new(cli).root().Find(args)
+	if err != nil {
+		return func() {} // run reports it
+	}
+	grace, ok := readers[cmd.CommandPath()]
+	if !ok {
+		return func() {}
+	}
+	cancel := context.AfterFunc(ctx, func() {
+		release()
+		time.Sleep(grace)
+		writeError(os.Stderr, errors.New("interrupted"))
+		os.Exit(exitInterrupted)
+	})
+	return func() { cancel() }
 }
 
 // exitError ends the process with a status and, unless it is silent, a line.
