@@ -229,9 +229,21 @@ func (d *deployment) change(ctx context.Context, v *servicePlan, take, leave []p
 	return s, err
 }
 
-// send gives a service its new spec, with the ports of take and without those of leave. It asks
-// for the service again, which others may have changed while the ones before it were made.
-func (d *deployment) send(ctx context.Context, v *servicePlan, take, leave []portMove) (s *shoalv1.Service, err error) {
+// sendTries is how often an update is tried while others, such as autoscalers, change the service.
+const sendTries = 5
+
+// send gives a service its new spec, with the ports of take and without those of leave.
+func (d *deployment) send(ctx context.Context, v *servicePlan, take, leave []portMove) (*shoalv1.Service, error) {
+	for try := 1; ; try++ {
+		s, err := d.sendOnce(ctx, v, take, leave)
+		if try == sendTries || connect.CodeOf(err) != connect.CodeAborted {
+			return s, err
+		}
+	}
+}
+
+// sendOnce asks for the service again, which others may have changed since the plan was made.
+func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave []portMove) (s *shoalv1.Service, err error) {
 	is, err := d.find(ctx, v.name)
 	if err != nil {
 		return nil, err

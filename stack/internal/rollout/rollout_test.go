@@ -165,6 +165,11 @@ func TestRun(t *testing.T) {
 			w.unchanged(w.add("web", "", always(pending)))
 			w.expect(t, Options{}, nil, "web: 0/1 running")
 		},
+		"another deploy overtakes this one": func(t *testing.T, w *world) {
+			w.unchanged(w.add("web", "", always(running)))
+			w.services["web"] = &shoalv1.Service{Id: "web", Version: 2, Spec: &shoalv1.ServiceSpec{Name: "web", Replicas: 1, Task: &shoalv1.TaskSpec{Env: []string{"A=1"}}}}
+			w.expect(t, Options{}, nil, "service web was changed by another command")
+		},
 		"an earlier rollback has led to the file's spec": func(t *testing.T, w *world) {
 			web := w.add("web", "", always(running))
 			web.UpdateStatus = &shoalv1.UpdateStatus{State: spec.RollbackCompleted}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
@@ -105,6 +107,9 @@ func (u *unit) observe(s *shoalv1.Service, tasks []*shoalv1.Task, timeout time.D
 	if err == nil {
 		u.now, err = u.tracker.Look(s, tasks)
 	}
+	if err == nil && u.now.Done && !sameTask(s, u.Service) {
+		err = fmt.Errorf("service %s was changed by another command in the meantime: check it with 'shoal svc inspect %[1]s', and deploy again", u.Name)
+	}
 	if u.err = err; err != nil {
 		return
 	}
@@ -131,6 +136,15 @@ func (u *unit) observe(s *shoalv1.Service, tasks []*shoalv1.Task, timeout time.D
 		u.failed = time.Now()
 	}
 	u.err = u.overdue(sp, r, timeout)
+}
+
+// sameTask reports whether two states of a service run the same, with whatever registry login.
+func sameTask(a, b *shoalv1.Service) bool {
+	x, y := proto.CloneOf(a.GetSpec().GetTask()), b.GetSpec().GetTask()
+	if c := x.GetContainer(); c != nil {
+		c.RegistryAuth = y.GetContainer().GetRegistryAuth()
+	}
+	return proto.Equal(x, y)
 }
 
 // count looks at each task, and notes the progress that it shows.
