@@ -33,6 +33,10 @@ func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blo
 	resp, _, err := sure(ctx, func() (*connect.Response[shoalv1.ReplaceBlobResponse], error) {
 		return c.Control.ReplaceBlob(ctx, connect.NewRequest(&shoalv1.ReplaceBlobRequest{Blob: b}))
 	})
+	if err != nil && connect.CodeOf(err) == connect.CodeUnimplemented {
+		err = connect.NewError(connect.CodeUnimplemented, fmt.Errorf("the agent is too old to change the content of %s %s: "+
+			"upgrade Shoal on the managers, or create a new %[1]s with another name", b.Kind, b.Name))
+	}
 	if err != nil {
 		return nil, err
 	}

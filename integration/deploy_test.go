@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/versionstest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -371,4 +372,34 @@ services: {web: {image: "%s/web:1", deploy: {update_config: {monitor: 100ms}, pl
 	if image := f.ok("node1", "%s docker service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} st_web", user); !strings.Contains(image, "@sha256:") {
 		t.Errorf("the image has lost its digest: %s", image)
 	}
+}
+
+// TestDeployWithOlderManagers: today's command takes over a stack of managers that can't check a plan.
+func TestDeployWithOlderManagers(t *testing.T) {
+	long(t)
+	onlyNative(t)
+	t.Parallel()
+	old := versionstest.Build(t, repo, versionstest.Levels[7], "shoal", "")
+	f := stackFile{stackLab(t, "do", lab.Options{Binary: old}), "st", t.TempDir()}
+	const file = `services: {a: {<<: *web, ports: ["%d:80"], configs: [c]}, b: {<<: *web, ports: ["%d:80"], depends_on: [a]}}
+networks: {default: {attachable: true, driver_opts: {mtu: "1400"}, ipam: {config: [{subnet: 10.88.0.0/24}]}}}
+configs: {c: {file: ./c}}`
+	f.file("c", "one")
+	f.write(file, 8181, 8182)
+	f.deploy("", 0)
+	today := func(code int, text string) {
+		t.Helper()
+		r := f.on("node1", words(fmt.Sprintf("%s/shoal stack deploy --resolve-image never -c %s/stack.yml st", bin, f.dir))...)
+		if r.code != code || !strings.Contains(r.out+r.err, text) {
+			t.Fatalf("exit status %d, want %d and %q:\n%s%s", r.code, code, text, r.out, r.err)
+		}
+	}
+	today(0, "Nothing has changed")
+	f.write(file, 8182, 8181)
+	today(0, "the managers can't check the whole plan")
+	f.write(file, 8181, 8181)
+	today(1, "port 8181/tcp is published by service")
+	f.answers(8182, "a")
+	f.file("c", "two")
+	today(1, "a new version needs all managers at feature level 8")
 }

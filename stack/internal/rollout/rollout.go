@@ -71,6 +71,10 @@ type rollout struct {
 	Options
 	units  []*unit // dependencies first
 	byName map[string]*unit
+
+	// The last report, by the ID of the service.
+	services map[string]*shoalv1.Service
+	tasks    map[string][]*shoalv1.Task
 }
 
 // Run changes the units, whose Needs must have no cycle, and waits until all of them run. A
@@ -159,6 +163,9 @@ func (r *rollout) advance(ctx context.Context) (open bool, err error) {
 			if err := u.begin(ctx, u.Change); err != nil {
 				return false, err
 			}
+			if u.Change == nil { // no new report follows
+				r.look(u)
+			}
 		}
 		if finish := u.Finish; finish != nil && u.begun() && (u.done || r.Detach) {
 			u.Finish = nil
@@ -213,23 +220,27 @@ func (r *rollout) ready(u *unit) bool {
 
 // observe brings all units up to date.
 func (r *rollout) observe(now *shoalv1.WatchResponse) {
-	services, tasks := map[string]*shoalv1.Service{}, map[string][]*shoalv1.Task{}
+	r.services, r.tasks = map[string]*shoalv1.Service{}, map[string][]*shoalv1.Task{}
 	for _, s := range now.GetServices() {
-		services[s.Id] = s
+		r.services[s.Id] = s
 	}
 	for _, t := range now.GetTasks() {
-		tasks[t.Service] = append(tasks[t.Service], t)
+		r.tasks[t.Service] = append(r.tasks[t.Service], t)
 	}
 	for _, u := range r.units {
-		if !u.begun() || u.done || u.err != nil {
-			continue
+		if u.begun() && !u.done && u.err == nil {
+			r.look(u)
 		}
-		was := u.now
-		u.observe(services[u.Service.Id], tasks[u.Service.Id], r.Timeout)
-		quiet := u.Change == nil && was.Line == "" && u.done && len(u.now.Faults) == 0 // it ran all along
-		if !quiet && u.err == nil && (u.done || u.now.Line != was.Line || u.now.Reason != was.Reason) {
-			r.Progress(u.Name, u.now)
-		}
+	}
+}
+
+// look judges a unit by the last report, and shows its progress.
+func (r *rollout) look(u *unit) {
+	was := u.now
+	u.observe(r.services[u.Service.Id], r.tasks[u.Service.Id], r.Timeout)
+	quiet := u.Change == nil && was.Line == "" && u.done && len(u.now.Faults) == 0 // it ran all along
+	if !quiet && u.err == nil && (u.done || u.now.Line != was.Line || u.now.Reason != was.Reason) {
+		r.Progress(u.Name, u.now)
 	}
 }
 

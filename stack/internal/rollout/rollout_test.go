@@ -165,6 +165,15 @@ func TestRun(t *testing.T) {
 			w.unchanged(w.add("web", "", always(pending)))
 			w.expect(t, Options{}, nil, "web: 0/1 running")
 		},
+		"a chain of unchanged services costs one report": func(t *testing.T, w *world) {
+			var needs []Need
+			for i := range 50 {
+				w.unchanged(w.add(fmt.Sprint(i), spec.RestartNone, always(spec.TaskComplete), needs...))
+				needs = []Need{{Service: fmt.Sprint(i), Condition: Completed}}
+			}
+			w.add("web", "", always(running), needs...)
+			w.expect(t, Options{}, map[string]int{"web": 1})
+		},
 		"another deploy overtakes this one": func(t *testing.T, w *world) {
 			w.unchanged(w.add("web", "", always(running)))
 			w.services["web"] = &shoalv1.Service{Id: "web", Version: 2, Spec: &shoalv1.ServiceSpec{Name: "web", Replicas: 1, Task: &shoalv1.TaskSpec{Env: []string{"A=1"}}}}
