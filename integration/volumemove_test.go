@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/versionstest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -142,4 +143,35 @@ func TestReplicaStaysWithItsVolume(t *testing.T) {
 		return nil
 	})
 	s.says("shoal doctor", "every replica has its data")
+}
+
+// TestVolumesOfAnEarlierVersion upgrades a cluster that has a service with a volume.
+func TestVolumesOfAnEarlierVersion(t *testing.T) {
+	onlyNative(t)
+	t.Parallel()
+	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
+	s.install(versionstest.Build(t, repo, versionstest.Released, "shoal", ""))
+	s = own(t, "vu", lab.Options{Nodes: 2, Containers: true, Binary: s.Binary})
+	image := boxWith(t, needContainers(t), nil).archive(t, "box:1")
+	for _, n := range s.Nodes() {
+		s.ok("node1", "shoal image load -i %s --node %s", image, n.Name)
+	}
+	s.ok("node1", "shoal svc create --name db --stop-grace-period 100ms --update-monitor 100ms --mount source=data,target=/data box:1 "+
+		"'echo started >> /data/starts; exec busybox nc -ll -p 80 -e true'")
+	first := s.runsOnce("db")
+	s.ok("node1", "shoal run -d --node %s -- sleep 1000", first.NodeName)
+
+	s.install(filepath.Join(bin, "shoal"))
+	s.restart("node2")
+	s.restart("node1")
+	s.says("shoal doctor", "service db was created by an earlier version", "shoal svc update --on-missing-volume wait db")
+	s.ok("node1", "shoal svc update --on-missing-volume wait db")
+	s.says("shoal doctor", "every replica has its data")
+	if now := s.runsOnce("db"); now.ID != first.ID {
+		t.Errorf("the replica was replaced by %s", now.Name)
+	}
+	s.ok("node1", "shoal svc update --force db")
+	if got := s.holders("data"); !slices.Equal(got, []string{first.NodeName}) {
+		t.Errorf("the replica was on %s, and %v have its volume", first.NodeName, got)
+	}
 }

@@ -24,6 +24,9 @@ func TestReleasedAndNewest(t *testing.T) {
 	oldAndNew(t, slices.Index(versionstest.Levels, versionstest.Released))
 }
 
+// TestLastLevelAndNewest is the same of the last level that has a commit.
+func TestLastLevelAndNewest(t *testing.T) { oldAndNew(t, len(versionstest.Levels)-1) }
+
 func oldAndNew(t *testing.T, level int) {
 	replay := versionstest.Build(t, "../..", versionstest.Levels[level], "replay", "testdata/replay.go")
 	c := &cluster{tb: t, s: New(), now: 1_000_000, nodes: map[string]*simNode{}, strict: true, level: level}
@@ -187,6 +190,11 @@ func everyKind(c *cluster) {
 	c.must(Command{RemoveNetwork: &RemoveNetwork{Ref: app.Name}})
 	if c.level >= 4 {
 		upToLevel4(c)
+	}
+	if c.level >= 6 {
+		always := spec.RestartAlways
+		c.must(Command{UpdateTask: &UpdateTask{Ref: "three", Restart: &always}})
+		refuse(Command{SetEncryption: &SetEncryption{}})
 	}
 
 	v := reflect.TypeFor[Command]()
