@@ -91,6 +91,24 @@ func TestDrainMovesVolumes(t *testing.T) {
 	d.checkReplay(len(d.log) / 2)
 }
 
+func TestDrainMovesAReplicaThatWaitsForItsRestart(t *testing.T) {
+	d := newDisks(t, 2)
+	id := d.database("db", 1, func(sp *spec.ServiceSpec) { sp.RestartDelay = time.Minute })
+	task, _ := d.only(id)
+	d.fail(task)
+	d.plan()
+	d.avail(d.named("n1"), spec.AvailabilityDrain)
+	if drained, err := d.s.DrainOf("n1"); err != nil || len(drained) != 1 || drained[0].Outcome != spec.DrainMoves {
+		t.Fatalf("%+v, %v", drained, err)
+	}
+	if d.plan(); d.lastMove().Phase != spec.MoveCopying {
+		t.Fatalf("no move has begun:\n%s", d.dump())
+	}
+	d.rest()
+	d.wantAll(id)
+	d.wantCopies("data", d.named("n2"))
+}
+
 func TestDrainOutcomes(t *testing.T) {
 	d := newDisks(t, 2)
 	d.avail(d.named("n2"), spec.AvailabilityPause)

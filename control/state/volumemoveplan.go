@@ -19,7 +19,7 @@ const (
 
 // moveVolumes adds the next operation that a move needs, and reports whether there is one.
 func (p *planner) moveVolumes() bool {
-	if len(p.s.volumes.byName) == 0 {
+	if len(p.s.volumes.byName) == 0 || len(p.ops) > 0 { // tasks that are lost come first
 		return false
 	}
 	busy := map[string]bool{} // a node moves its volumes one after the other
@@ -35,8 +35,7 @@ func (p *planner) moveVolumes() bool {
 			continue
 		}
 		for _, t := range p.s.anchoredOn(n) {
-			m, _ := p.drainMove(t)
-			if m != nil && t.volumes.Opened && p.mayRetry(m) {
+			if m, _ := p.drainMove(t, n); m != nil && p.mayRetry(m) {
 				m.ID = p.newID(p.s.services[t.Service], t.Slot)
 				p.op(ScheduleOp{Kind: OpMove, Move: m})
 				return true
@@ -46,15 +45,27 @@ func (p *planner) moveVolumes() bool {
 	return false
 }
 
-// anchoredOn returns the replicas that a drain leaves on a node until their volumes have moved, oldest first.
+// anchoredOn returns one task of each replica that a drain leaves on a node until its volumes have moved, oldest
+// first. A replica that waits for its restart is one of them.
 func (s *State) anchoredOn(n *node) (out []*task) {
-	for _, t := range n.tasks {
-		if len(t.volumes.Names) > 0 && t.Live() && s.anchored(s.services[t.Service], t.Slot, n) {
-			out = append(out, t)
+	for _, vol := range s.volumes.byNode[n.ID] {
+		for _, service := range s.writers(vol, n.ID) {
+			for _, r := range s.replicasAt(s.serviceNamed(service), vol, n.ID) {
+				tasks := r.v.slot(r.slot)
+				i := slices.IndexFunc(tasks, func(t *task) bool { return t.Live() && (t.Node == n.ID || t.Node == "") })
+				if i >= 0 && s.anchored(r.v, r.slot, n) {
+					out = append(out, tasks[i])
+				}
+			}
 		}
 	}
-	slices.SortFunc(out, func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
-	return out
+	return byAge(out)
+}
+
+// byAge sorts tasks, the oldest first, and returns each once.
+func byAge(tasks []*task) []*task {
+	slices.SortFunc(tasks, func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
+	return slices.Compact(tasks)
 }
 
 // failedDrains returns the moves of a volume that have failed since its node was drained.
@@ -82,8 +93,8 @@ func (p *planner) mayRetry(m *spec.VolumeMove) bool {
 
 // drainMove returns the move that takes an anchored replica off its node, or nil. stuck says why the replica can't
 // leave: no node fits, or the move is one that has failed before.
-func (p *planner) drainMove(t *task) (m *spec.VolumeMove, stuck string) {
-	v, from := p.s.services[t.Service], p.s.nodes[t.Node]
+func (p *planner) drainMove(t *task, from *node) (m *spec.VolumeMove, stuck string) {
+	v := p.s.services[t.Service]
 	m = &spec.VolumeMove{From: from.ID, Drain: true}
 	var writers []replica
 	m.Volumes, writers = p.s.moveGroup(from.ID, p.s.anchor(v, t.Slot, from))
@@ -254,7 +265,7 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 	to, from := p.s.nodes[m.To], p.s.nodes[m.From]
 	_, writers := p.s.moveGroup(m.To, m.Volumes...)
 	writers = slices.DeleteFunc(writers, func(r replica) bool { return !r.active() || r.runsOn(m.To) })
-	if len(writers) == 0 && to != nil {
+	if len(writers) == 0 && to != nil && to.Status == spec.NodeReady {
 		if from == nil {
 			return spec.MoveDone, ""
 		}

@@ -108,7 +108,7 @@ func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 		if !p.s.anchored(v, t.Slot, n) {
 			return VolumeWarning{}
 		}
-		if _, stuck := p.drainMove(t); stuck != "" {
+		if _, stuck := p.drainMove(t, n); stuck != "" {
 			w.Kind, w.Message = spec.VolumeStays, stuckText(n, w.Volume, stuck)
 			w.Hint = fmt.Sprintf("the drain goes on when a node can take it; "+
 				"to leave without the data, run 'shoal svc update --on-missing-volume empty %s'", v.Spec.Name)
@@ -231,7 +231,7 @@ func (s *State) DrainOf(ref string) ([]Drained, error) {
 	}
 	var out []Drained
 	p := newPlanner(s, 0)
-	for _, t := range slices.SortedFunc(maps.Values(n.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) }) {
+	for _, t := range byAge(slices.AppendSeq(s.anchoredOn(n), maps.Values(n.tasks))) {
 		v := s.services[t.Service]
 		if v == nil || v.Spec.Global() || !t.Live() {
 			continue
@@ -245,15 +245,14 @@ func (s *State) DrainOf(ref string) ([]Drained, error) {
 			continue
 		}
 		d := Drained{Task: t.ID, Service: v.Spec.Name, Volume: cmp.Or(s.anchor(v, t.Slot, n), uses[i].Name)}
-		d.Outcome, d.Message = p.drainOutcome(v, t, d.Volume)
+		d.Outcome, d.Message = p.drainOutcome(v, t, n, d.Volume)
 		d.Message = fmt.Sprintf("replica %s.%d %s", v.Spec.Name, t.Slot, d.Message)
 		out = append(out, d)
 	}
 	return out, nil
 }
 
-func (p *planner) drainOutcome(v *service, t *task, volume string) (outcome, message string) {
-	n := p.s.nodes[t.Node]
+func (p *planner) drainOutcome(v *service, t *task, n *node, volume string) (outcome, message string) {
 	switch {
 	case p.s.pinnedTo(v, n):
 		return spec.DrainStops, fmt.Sprintf("can run only on %s: it stops until the node is active again", n.Name)
@@ -262,7 +261,7 @@ func (p *planner) drainOutcome(v *service, t *task, volume string) (outcome, mes
 	}
 	m, stuck := p.s.activeMove(volume), ""
 	if m == nil || m.From != n.ID {
-		m, stuck = p.drainMove(t)
+		m, stuck = p.drainMove(t, n)
 	}
 	if stuck != "" {
 		return spec.DrainStays, stuckText(n, volume, stuck)

@@ -46,8 +46,7 @@ func (s *State) holders(node string, names ...string) (out []*task) {
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
-	return out
+	return byAge(out)
 }
 
 // usesOf returns the volumes that a task's own template names.
@@ -231,7 +230,7 @@ func (s *State) adoptVolumes() {
 		v.failsOver = true
 	}
 	events := len(s.events)
-	tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
+	tasks := byAge(slices.Collect(maps.Values(s.tasks)))
 	for _, live := range []bool{false, true} { // a replica that runs has the last word
 		for _, t := range tasks {
 			if t.Live() != live || s.nodes[t.Node] == nil {
