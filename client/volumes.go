@@ -182,6 +182,10 @@ func (d *draining) note(replicas []*shoalv1.ListVolumesResponse_Drained) (moves 
 			d.left[r.Volume], moves = true, true
 		case spec.DrainStays:
 			d.left[r.Volume], stuck = true, append(stuck, r.Message)
+		case spec.DrainStops:
+			if d.left[r.Volume] { // the node has gone down meanwhile
+				stuck = append(stuck, r.Message)
+			}
 		default:
 			delete(d.left, r.Volume)
 		}
@@ -215,7 +219,7 @@ func (d *draining) look(resp *shoalv1.ListVolumesResponse) (done bool, err error
 	case len(d.left) == 0:
 		return true, d.kept
 	case len(stuck) > 0 && !moves:
-		return true, goesOn{fmt.Errorf("%s; the drain goes on when a node can take it", strings.Join(stuck, "; "))}
+		return true, goesOn{fmt.Errorf("%s; the managers keep trying", strings.Join(stuck, "; "))}
 	case time.Since(d.busy) > drainIdle:
 		return true, goesOn{errors.New("not all volumes have left the node yet: see 'shoal doctor'")}
 	}

@@ -164,6 +164,6 @@ const (
 const (
 	DrainMoves  = "moves"  // the volume moves with it
 	DrainStays  = "stays"  // it keeps running there
-	DrainStops  = "stops"  // it waits until the node is active again
+	DrainStops  = "stops"  // it waits until the node is active, or up, again
 	DrainLeaves = "leaves" // it starts on another node without the data
 )

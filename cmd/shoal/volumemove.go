@@ -151,11 +151,6 @@ func (c *cli) followDrain(ctx context.Context, d *drain, detach, quiet bool) err
 		fmt.Fprintf(c.err, "warning: these replicas write to a volume or directory of %s, which doesn't move with them: %s\n",
 			d.node.Name, spec.FormatNames(d.others))
 	}
-	for _, w := range d.before.Warnings {
-		if w.Kind == spec.VolumeWaits && w.Node == d.node.Id {
-			fmt.Fprintf(c.err, "warning: %s\n", w.Message)
-		}
-	}
 	wait := false
 	for _, r := range d.before.Drained {
 		moves := r.Outcome == spec.DrainMoves || r.Outcome == spec.DrainStays

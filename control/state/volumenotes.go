@@ -258,6 +258,8 @@ func (p *planner) drainOutcome(v *service, t *task, n *node, volume string) (out
 		return spec.DrainStops, fmt.Sprintf("can run only on %s: it stops until the node is active again", n.Name)
 	case !p.s.anchored(v, t.Slot, n):
 		return spec.DrainLeaves, fmt.Sprintf("starts on another node, without the data that volume %s has on %s", volume, n.Name)
+	case n.Status != spec.NodeReady:
+		return spec.DrainStops, fmt.Sprintf("waits for volume %s, which can move only when %s is back", volume, n.Name)
 	}
 	m, stuck := p.s.activeMove(volume), ""
 	if m == nil || m.From != n.ID {
