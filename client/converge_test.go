@@ -78,3 +78,14 @@ func TestTrackerIgnoresEarlierRuns(t *testing.T) {
 		}
 	}
 }
+
+// TestTrackerAcceptsCompletedRun: a replica that is meant to end hasn't failed its update by ending.
+func TestTrackerAcceptsCompletedRun(t *testing.T) {
+	ran := []*shoalv1.Task{{Slot: 1, Desired: spec.DesiredRunning, Status: &shoalv1.TaskStatus{State: spec.TaskComplete.String()}}}
+	for condition, want := range map[string]bool{spec.RestartNone: true, spec.RestartAny: false} {
+		s := &shoalv1.Service{Spec: &shoalv1.ServiceSpec{Replicas: 1, RestartCondition: condition}, UpdateStatus: &shoalv1.UpdateStatus{State: spec.UpdatePaused}}
+		if now, err := NewTracker(s).Look(s, ran); now.Done != want || (err == nil) != want {
+			t.Errorf("restart condition %s: %+v, %v", condition, now, err)
+		}
+	}
+}

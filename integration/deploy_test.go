@@ -135,6 +135,7 @@ func TestDeploy(t *testing.T) {
 	s.inStack("status", deployStatus)
 	s.inStack("versions", deployVersions)
 	s.inStack("order", deployOrder)
+	s.inStack("networks", deployNetworks)
 }
 
 func deployRefusals(f stackFile) {
@@ -148,6 +149,9 @@ configs: {c: {content: x}}`)
 	f.write(`services: {a: {<<: *web, networks: [one, two]}}
 networks: {one: {ipam: {config: [{subnet: 10.88.0.0/24}]}}, two: {ipam: {config: [{subnet: 10.88.0.0/25}]}}}`)
 	f.refused("", "overlaps 10.88.0.0/24")
+	if out := f.deploy("", 1); strings.Contains(out, "no such network") {
+		f.Errorf("an error follows from another: %s", out)
+	}
 	f.write("services: {old: *web}\nnetworks: {default: {internal: true, driver_opts: {encrypted: ''}}}")
 	f.refused("", "network refusals_default differs from the file (internal: false -> true; encrypted: false -> true)")
 	f.write("services: {a: *web, b: {<<: *web, depends_on: {a: {condition: service_completed_successfully}}}}")
@@ -155,6 +159,23 @@ networks: {one: {ipam: {config: [{subnet: 10.88.0.0/24}]}}, two: {ipam: {config:
 	f.write("services: {OLD: *web}") // the managers refuse it beside old
 	f.refused("", "names are the same in upper and lower case")
 	f.deploy("--prune", 0, "Removing service refusals_old\nCreating service refusals_OLD")
+}
+
+// deployNetworks: both commands accept the networks that a swarm does, and agree on the result.
+func deployNetworks(f stackFile) {
+	needContainers(f.T, "docker")
+	f.ok("node1", "shoal net create --internal closed")
+	file := f.file("stack.yml", `version: "3.8"
+x-idle: &idle {image: "box:1", deploy: {replicas: 0}}
+services: {a: {<<: *idle, networks: [bridge]}, b: {<<: *idle, networks: [closed], ports: ["8191:80"]}, c: {<<: *idle, networks: [local, own]}}
+networks:
+  bridge: {external: true}
+  closed: {external: true}
+  local: {driver: bridge}
+  own: {attachable: true, labels: {a: b}, driver_opts: {com.docker.network.driver.mtu: "1400"}, ipam: {config: [{subnet: 10.89.0.0/24}]}}`)
+	f.deploy("--dry-run", 0, "it also joins network default")
+	f.ok("node1", "docker -H unix://%s/run/docker.sock stack deploy -d --resolve-image never -c %s networks", f.Nodes()[0].Dir, file)
+	f.deploy("", 0, "Nothing has changed")
 }
 
 func deployPorts(f stackFile) {

@@ -14,7 +14,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/rollout"
 )
@@ -123,7 +122,7 @@ func (d *deployment) prepare(ctx context.Context) (err error) {
 }
 
 func (d *deployment) makeNetwork(ctx context.Context, n networkRequest) error {
-	req, err := docker.ToNetwork(n)
+	req, err := d.networkRequest(n)
 	if err != nil {
 		return err
 	}

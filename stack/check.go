@@ -13,7 +13,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -75,17 +74,28 @@ func (p *Plan) try(ctx context.Context, now cluster) (map[object]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	refused, lacking := map[object]error{}, false
+	refused := map[object]error{}
 	for i, r := range resp.Msg.Results[:min(len(resp.Msg.Results), len(of))] {
 		ch, code := &p.Changes[of[i]], connect.Code(r.Code)
 		ch.ReplacesTasks = ch.ReplacesTasks || r.ReplacesTasks
-		if code == 0 || lacking && code == connect.CodeNotFound && !p.settings.Import { // that follows from another error
+		if code == 0 || ch.Kind == "service" && !p.settings.Import && p.services[ch.Name].usesAny(refused) {
 			continue
 		}
-		lacking = lacking || ch.Kind != "service"
 		refused[object{ch.Kind, ch.Name}] = &reworded{r.Error, connect.NewError(code, errors.New(r.Error))}
 	}
 	return refused, nil
+}
+
+// usesAny reports whether a service uses a refused network, secret or config. Its own refusal then says nothing new.
+func (v *servicePlan) usesAny(refused map[object]error) bool {
+	if v == nil {
+		return false
+	}
+	uses := func(kind spec.BlobKind, refs []spec.BlobRef) bool {
+		return slices.ContainsFunc(refs, func(r spec.BlobRef) bool { return refused[object{string(kind), r.Name}] != nil })
+	}
+	return uses(spec.KindSecret, v.want.Task.Secrets) || uses(spec.KindConfig, v.want.Task.Configs) ||
+		slices.ContainsFunc(v.want.Networks, func(a spec.NetworkAttachment) bool { return refused[object{"network", a.Network}] != nil })
 }
 
 // steps returns the requests that carry the plan out, and the index in Changes of each.
@@ -98,7 +108,7 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 		switch {
 		case ch.Action == Keep || ch.Action == Skip || ch.Kind == "node":
 		case ch.Kind == "network":
-			req, err := docker.ToNetwork(networks[ch.Name])
+			req, err := p.networkRequest(networks[ch.Name])
 			if err != nil {
 				return nil, nil, err
 			}

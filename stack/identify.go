@@ -12,20 +12,26 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/docker"
 )
 
 type networkRequest = network.CreateRequest
 
 // identified is a spec with the IDs of the networks, secrets and configs that it names, as
 // Docker's clients and dockerd put them there. What is yet to be made keeps its name.
-func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, err error) {
+func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, warnings []string, err error) {
 	b, err := json.Marshal(s) // a copy: others use the spec too
 	if err != nil {
-		return out, err
+		return out, nil, err
 	}
 	if err := json.Unmarshal(b, &out); err != nil {
-		return out, err
+		return out, nil, err
 	}
+	// Only the cluster knows whether an external network is internal.
+	publishes := out.EndpointSpec != nil && len(out.EndpointSpec.Ports) > 0
+	out.TaskTemplate.Networks, warnings = docker.FitAttachments(out.TaskTemplate.Networks, publishes, func(name string) (bool, bool) {
+		return c.networks[name] != nil, c.networks[name].GetInternal()
+	})
 	for i := range out.TaskTemplate.Networks {
 		n := &out.TaskTemplate.Networks[i]
 		if is := c.networks[n.Target]; is != nil {
@@ -38,7 +44,7 @@ func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, err err
 	for _, r := range out.TaskTemplate.ContainerSpec.Configs {
 		r.ConfigID = c.configs[r.ConfigName].GetId()
 	}
-	return out, nil
+	return out, warnings, nil
 }
 
 // resolved is what a registry said of an image.

@@ -19,7 +19,7 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	if is != nil && p.settings.Import {
 		return ch, err
 	}
-	want, wrong := docker.ToNetwork(n)
+	want, wrong := p.networkRequest(n)
 	switch {
 	case wrong != nil && p.settings.Import:
 		return ch, fmt.Errorf("%w: create the network with 'shoal net create %s', and import again", wrong, n.Name)
@@ -37,6 +37,15 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 			"'shoal stack rm %[3]s', and deploy again", n.Name, strings.Join(d, "; "), p.objects.Stack)
 	}
 	return ch, nil
+}
+
+// networkRequest returns the request that creates a network. As in Docker, a bridge is on this node.
+func (p *Plan) networkRequest(n networkRequest) (*shoalv1.CreateNetworkRequest, error) {
+	req, err := docker.ToNetwork(n)
+	if err == nil && req.Driver == spec.DriverBridge {
+		req.Node = p.node
+	}
+	return req, err
 }
 
 // networkDifferences lists how a network differs from a request, like "internal: false -> true".

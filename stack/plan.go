@@ -64,6 +64,7 @@ type Plan struct {
 	objects  *Objects
 	settings Settings
 	labels   map[string]Node // by name
+	node     string          // ID of the node whose agent is asked
 	level    int             // the cluster's feature level
 	images   map[string]resolved
 
@@ -164,7 +165,7 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	if err != nil {
 		return nil, err
 	}
-	p.level = int(info.Msg.ClusterLevel)
+	p.node, p.level = info.Msg.GetNode().GetId(), int(info.Msg.ClusterLevel)
 	now, err := look(ctx, c)
 	if err != nil {
 		return nil, err
@@ -483,7 +484,7 @@ func (p *Plan) Changed() bool {
 // service is the spec that a service is to have.
 func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.ServiceSpec, warnings []string, err error) {
 	is := now.services[v.Spec.Name]
-	posted, err := now.identified(v.Spec)
+	posted, fitted, err := now.identified(v.Spec)
 	if err != nil {
 		return out, nil, err
 	}
@@ -516,7 +517,7 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	if err != nil {
 		return out, nil, v.located(err)
 	}
-	for _, w := range more {
+	for _, w := range append(more, fitted...) {
 		warnings = append(warnings, "service "+v.Spec.Name+": "+w)
 	}
 	if v.Own != nil {

@@ -5,9 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"slices"
 	"strconv"
 
+	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 	"google.golang.org/protobuf/proto"
 
@@ -108,19 +108,27 @@ func posted(r *http.Request) (swarm.ServiceSpec, error) {
 }
 
 // named puts the networks' IDs in the place of their names, as dockerd does, so that what is
-// posted can be compared with what is there.
-func (s *Server) named(ctx context.Context, in *swarm.ServiceSpec) error {
-	in.TaskTemplate.Networks = slices.Clone(in.TaskTemplate.Networks)
-	for i, n := range in.TaskTemplate.Networks {
-		nets, _, err := s.c.Networks(ctx, n.Target)
-		if err != nil {
-			return absent(err, "network %s not found", n.Target)
-		}
+// posted can be compared with what is there. It returns the warnings of [docker.FitAttachments].
+func (s *Server) named(ctx context.Context, in *swarm.ServiceSpec) (warnings []string, err error) {
+	found := map[string]*shoalv1.Network{}
+	publishes := in.EndpointSpec != nil && len(in.EndpointSpec.Ports) > 0
+	in.TaskTemplate.Networks, warnings = docker.FitAttachments(in.TaskTemplate.Networks, publishes, func(ref string) (bool, bool) {
+		nets, _, err := s.c.Networks(ctx, ref)
 		if len(nets) == 1 {
-			in.TaskTemplate.Networks[i].Target = nets[0].Id
+			found[ref] = nets[0]
 		}
+		return connect.CodeOf(err) != connect.CodeNotFound, found[ref].GetInternal() // other errors are met again below
+	})
+	for i, a := range in.TaskTemplate.Networks {
+		n := found[a.Target]
+		if n == nil {
+			if n, err = s.network(ctx, a.Target); err != nil {
+				return nil, err
+			}
+		}
+		in.TaskTemplate.Networks[i].Target = n.Id
 	}
-	return nil
+	return warnings, nil
 }
 
 // auth is the login of a registry that a client sends along; "" if it sent none.
@@ -147,13 +155,15 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if c := in.TaskTemplate.ContainerSpec; c == nil || c.Image == "" {
 		return status(http.StatusBadRequest, "ContainerSpec: image reference must be provided")
 	}
-	if err := s.named(ctx, &in); err != nil {
+	fitted, err := s.named(ctx, &in)
+	if err != nil {
 		return err
 	}
 	sp, warnings, err := docker.ToServiceSpec(in)
 	if err != nil {
 		return badSpec(err)
 	}
+	warnings = append(warnings, fitted...)
 	sp.Task.RegistryAuth = auth(r)
 	if w := s.pin(ctx, &sp.Task); w != "" {
 		warnings = append(warnings, w)
@@ -218,7 +228,8 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.named(ctx, &in); err != nil {
+	fitted, err := s.named(ctx, &in)
+	if err != nil {
 		return nil, nil, err
 	}
 	was, err := api.ToServiceSpec(v.Spec)
@@ -258,7 +269,7 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	if !s.keeps(ctx) {
 		sp.Docker = ""
 	}
-	return api.ServiceSpec(sp), warnings, nil
+	return api.ServiceSpec(sp), append(warnings, fitted...), nil
 }
 
 func (s *Server) serviceRemove(w http.ResponseWriter, r *http.Request) error {
