@@ -2,6 +2,7 @@ package stack
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -53,18 +54,18 @@ func (f *File) checkExtras(docker bool) error {
 			}
 			return true
 		}
-		mounted := []spec.Mount{}
+		mounted := map[string]bool{}
 		for _, v := range s.Volumes {
-			mounted = append(mounted, spec.Mount{Target: v.Target})
+			mounted[path.Clean(v.Target)] = true
 		}
 		s.Tmpfs = slices.DeleteFunc(s.Tmpfs, func(text string) bool {
 			m, err := spec.ParseTmpfs(text)
-			if err == nil && slices.ContainsFunc(mounted, func(other spec.Mount) bool { return other.At(m.Target) }) {
+			if err == nil && mounted[m.Path()] {
 				f.warn("%s: service %s: tmpfs %s is ignored: the service has another mount there",
 					f.sources.Place("services", name, "tmpfs", text), name, text)
 				return true
 			}
-			mounted = append(mounted, m)
+			mounted[m.Path()] = mounted[m.Path()] || err == nil
 			return drop("tmpfs", text, err)
 		})
 		s.Devices = slices.DeleteFunc(s.Devices, func(d types.DeviceMapping) bool {

@@ -34,7 +34,7 @@ var values = map[string][]string{
 	"cap_add":     {`+NET_ADMIN`, `+all`, `+cap_chown`},
 	"cap_drop":    {`+ALL`, `+CHOWN`, `+net_admin`},
 	"ports": {`+80`, `+"8080:80"`, `+"8080:81"`, `+"53:53/udp"`, `+"53:53"`, `+"8000-8002:80"`, `+"90-92:90-92/UDP"`,
-		`+"100-101"`, `+"127.0.0.1:81:80"`, `+"${PORT}:80"`, `+{target: 80, published: 8080, mode: host}`,
+		`+"99-101"`, `+"127.0.0.1:81:80"`, `+"${PORT}:80"`, `+{target: 80, published: 8080, mode: host}`,
 		`+{target: 53, published: "${PORT}", protocol: udp}`, `+{target: 9}`},
 	"volumes": {`+"data:/d/"`, `+"data:/d:ro,nocopy"`, `+"./x/../y/:/y:rshared"`, `+"~/h:/h:z"`, `+/anonymous`,
 		`+"/a//b/:/d"`, `+"other:/o"`, `+"C:\\x:/w"`, `+{type: tmpfs, target: /tmp, tmpfs: {size: 1000}}`,

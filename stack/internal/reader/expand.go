@@ -65,6 +65,9 @@ func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
 	if s.rest != nil {
 		return nil, s.rest
 	}
+	if r.documents += len(s.docs) - 1; r.documents > MaxFiles {
+		return nil, fmt.Errorf("%s: more than %d documents follow a line ---: join some of them", s.name, MaxFiles)
+	}
 	var out []*layer
 	for _, doc := range s.docs {
 		e, err := r.expand(layer{source: s, vars: vars}, doc)
@@ -211,9 +214,10 @@ var surprises = []struct {
 		"as in 'docker stack': set the outer variable without a default"},
 	{regexp.MustCompile(`\$\{\w+:?\?[^}]*-`), "the hyphen in the message of ${NAME:?message} begins a default, " +
 		"as in 'docker stack': remove the hyphen"},
-	{regexp.MustCompile(`\$[^{A-Za-z_]|\$\{\w*[^-?:}\w]|\$\{\w*:[^-?]`), "a $ that begins no variable is dropped, " +
-		"as in 'docker stack': write $$ for a dollar sign"},
 }
+
+// dockerRE finds the variables that Docker knows.
+var dockerRE = regexp.MustCompile(`\$\{[A-Za-z_]\w*(:?[-?][^}]*)?\}|\$[A-Za-z_]`)
 
 // substitute replaces the variables in the text of a node.
 func (e *expansion) substitute(n *yaml.Node, text string) (out string, err error) {
@@ -238,6 +242,9 @@ func (e *expansion) substitute(n *yaml.Node, text string) (out string, err error
 			if s.form.MatchString(unescaped) {
 				e.warn(n, "%s", s.text)
 			}
+		}
+		if strings.Contains(dockerRE.ReplaceAllString(unescaped, ""), "$") {
+			e.warn(n, "a $ that begins no variable is dropped, as in 'docker stack': write $$ for a dollar sign")
 		}
 	} else if err = e.budget.scan(text); err == nil {
 		out, err = composetemplate.SubstituteWithOptions(text, lookup, composetemplate.WithoutLogging)

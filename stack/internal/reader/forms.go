@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -9,7 +10,6 @@ import (
 	"strings"
 
 	dockerloader "github.com/docker/cli/cli/compose/loader"
-	dockertypes "github.com/docker/cli/cli/compose/types"
 	"github.com/docker/go-connections/nat"
 )
 
@@ -72,23 +72,27 @@ func longPorts(item any) ([]any, error) {
 	}
 	text := fmt.Sprint(item)
 	mappings, err := nat.ParsePortSpec(text)
-	var ports []dockertypes.ServicePortConfig
-	if err == nil {
-		err = dockerloader.Transform([]any{text}, &ports)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("port %q: %w: write it like 8080:80 or 8080:80/udp", text, err)
 	}
+	// The order is that of Docker's loader, which takes quadratic time for a range.
+	slices.SortStableFunc(mappings, func(a, b nat.PortMapping) int { return cmp.Compare(a.Port, b.Port) })
 	var out []any
-	for _, p := range ports {
-		port := map[string]any{"mode": p.Mode, "target": int(p.Target), "protocol": p.Protocol}
-		if p.Published != 0 {
-			port["published"] = int(p.Published)
+	for _, m := range mappings {
+		first, last, err := nat.ParsePortRangeToInt(m.Binding.HostPort)
+		if err != nil {
+			return nil, fmt.Errorf("port %q: %w", text, err)
 		}
-		if addr := mappings[0].Binding.HostIP; addr != "" {
-			port["host_ip"] = addr
+		for published := first; published <= last; published++ {
+			port := map[string]any{"mode": "ingress", "target": m.Port.Int(), "protocol": m.Port.Proto()}
+			if published != 0 {
+				port["published"] = published
+			}
+			if m.Binding.HostIP != "" {
+				port["host_ip"] = m.Binding.HostIP
+			}
+			out = append(out, port)
 		}
-		out = append(out, port)
 	}
 	return out, nil
 }

@@ -91,9 +91,12 @@ func (s *source) locate(n *yaml.Node, path []string) (found *yaml.Node, depth in
 	return found, depth
 }
 
+// maxSearched is the length of the longest list in which an item is searched: each item can have a warning.
+const maxSearched = 200
+
 // itemWith returns the first item of a list that is a text, or else contains it. It returns nil if there is none.
 func itemWith(list *yaml.Node, text string) *yaml.Node {
-	if list.Kind != yaml.SequenceNode {
+	if list.Kind != yaml.SequenceNode || len(list.Content) > maxSearched {
 		return nil
 	}
 	i := slices.IndexFunc(list.Content, func(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Value == text })

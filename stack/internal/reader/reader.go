@@ -44,13 +44,14 @@ type reader struct {
 	dir  string     // of the first file; relative paths in all named files start here
 	vars *variables // of the named files
 
-	budget   budget
-	opened   int // files that are included or extended
-	bases    map[extendedKey]*layer
-	sources  Sources
-	unset    map[string]bool
-	warnings []string
-	warned   map[string]bool
+	budget    budget
+	opened    int // files that are included or extended
+	documents int // after the first of each file
+	bases     map[extendedKey]*layer
+	sources   Sources
+	unset     map[string]bool
+	warnings  []string
+	warned    map[string]bool
 }
 
 // Read reads stack files. An error names the file and the line.

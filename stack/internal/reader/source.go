@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -82,6 +83,8 @@ func (s *source) errorf(n *yaml.Node, format string, args ...any) error {
 
 var lineRE = regexp.MustCompile(`\bline (\d+)\b(, column \d+)?:? ?`)
 
+var anchorRE = regexp.MustCompile(`unknown anchor '(.*)' referenced`)
+
 // syntax adds file and line to an error of the parser, and names a tab that caused it.
 func (s *source) syntax(err error) error {
 	text := strings.TrimSpace(strings.TrimPrefix(err.Error(), "yaml: "))
@@ -91,6 +94,10 @@ func (s *source) syntax(err error) error {
 		text = strings.Replace(text, m[0], "", 1)
 	}
 	lines := bytes.Split(s.text, []byte("\n"))
+	if m := anchorRE.FindStringSubmatch(text); m != nil { // the parser names no line
+		line = 1 + slices.IndexFunc(lines, func(l []byte) bool { return bytes.Contains(l, []byte("*"+m[1])) })
+		text = fmt.Sprintf("the alias *%s has no anchor: write &%[1]s above it, in the same file", m[1])
+	}
 	// The parser names the line that it was at, or the one where what it read began.
 	for _, n := range []int{line, line + 1, line - 1} {
 		if n >= 1 && n <= len(lines) && indentedByTab(lines[n-1]) {
@@ -106,7 +113,27 @@ func (s *source) syntax(err error) error {
 	if n := s.noBreakSpace(); n > 0 {
 		return fmt.Errorf("%s:%d: %s", s.name, n, noBreakText)
 	}
+	if strings.HasPrefix(text, "did not find expected") { // the parser names the beginning of the mapping or list
+		line = max(line, s.failsAt(err))
+		text += ": check the indentation and the quotes"
+	}
 	return fmt.Errorf("%s:%d: %s", s.name, max(line, 1), text)
+}
+
+// failsAt returns the first line with which the beginning of the file has an error of the parser. It returns 0 for
+// a large file, because it parses the file many times.
+func (s *source) failsAt(err error) int {
+	if len(s.text) > 256<<10 {
+		return 0
+	}
+	lines := bytes.SplitAfter(s.text, []byte("\n"))
+	return sort.Search(len(lines), func(n int) bool {
+		for dec := yaml.NewDecoder(bytes.NewReader(bytes.Join(lines[:n], nil))); ; {
+			if got := dec.Decode(new(yaml.Node)); got != nil {
+				return got.Error() == err.Error()
+			}
+		}
+	})
 }
 
 func fenced(l []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(l), []byte("```")) }
