@@ -95,6 +95,8 @@ func typed(v any, path []string, docker, substituted bool) (any, error) {
 	case k == asText:
 		return fmt.Sprint(v), nil
 	case !isText:
+	case key == "published" && text == "": // any port, in Compose
+		return 0, nil
 	case k == asBool:
 		v, err = parseBool(text)
 		want = "true or false"
