@@ -195,7 +195,8 @@ func (f *File) usedNetworks() []string {
 // network returns the request for a network of the file that isn't external.
 func (f *File) network(stack, key string) (network.CreateRequest, error) {
 	n := f.Project.Networks[key]
-	req := network.CreateRequest{Name: scoped(stack, key, n.Name, false), Driver: cmp.Or(n.Driver, spec.DriverOverlay), Internal: n.Internal, Attachable: n.Attachable, Options: n.DriverOpts, Labels: stackLabels(stack, n.Labels)}
+	req := network.CreateRequest{Name: scoped(stack, key, n.Name, false), Driver: cmp.Or(n.Driver, spec.DriverOverlay),
+		Internal: n.Internal, Attachable: n.Attachable, Options: n.DriverOpts, Labels: stackLabels(stack, n.Labels)}
 	req.EnableIPv6 = n.EnableIPv6
 	if n.Ipam.Driver != "" || len(n.Ipam.Config) > 0 {
 		req.IPAM = &network.IPAM{Driver: n.Ipam.Driver}
@@ -207,16 +208,19 @@ func (f *File) network(stack, key string) (network.CreateRequest, error) {
 		c := network.IPAMConfig{}
 		var err error
 		if c.Subnet, err = netip.ParsePrefix(p.Subnet); err != nil {
-			return req, fmt.Errorf("%s: subnet %q: write an address and a length, like 10.1.0.0/24", f.sources.Place("networks", key, "ipam", "config"), p.Subnet)
+			return req, fmt.Errorf("%s: subnet %q: write an address and a length, like 10.1.0.0/24",
+				f.sources.Place("networks", key, "ipam", "config"), p.Subnet)
 		}
 		if p.Gateway != "" {
 			if c.Gateway, err = netip.ParseAddr(p.Gateway); err != nil {
-				return req, fmt.Errorf("%s: gateway %q is not an IP address", f.sources.Place("networks", key, "ipam", "config"), p.Gateway)
+				return req, fmt.Errorf("%s: gateway %q is not an IP address",
+					f.sources.Place("networks", key, "ipam", "config"), p.Gateway)
 			}
 		}
 		if p.IPRange != "" {
 			if c.IPRange, err = netip.ParsePrefix(p.IPRange); err != nil {
-				return req, fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25", f.sources.Place("networks", key, "ipam", "config"), p.IPRange)
+				return req, fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25",
+					f.sources.Place("networks", key, "ipam", "config"), p.IPRange)
 			}
 		}
 		req.IPAM.Config = append(req.IPAM.Config, c)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,14 +32,16 @@ type everything struct{ client.APIClient }
 
 func (everything) SecretList(_ context.Context, o client.SecretListOptions) (out client.SecretListResult, _ error) {
 	for name := range o.Filters["name"] {
-		out.Items = append(out.Items, swarm.Secret{ID: "x", Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}}})
+		out.Items = append(out.Items, swarm.Secret{ID: "x",
+			Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}}})
 	}
 	return out, nil
 }
 
 func (everything) ConfigList(_ context.Context, o client.ConfigListOptions) (out client.ConfigListResult, _ error) {
 	for name := range o.Filters["name"] {
-		out.Items = append(out.Items, swarm.Config{ID: "x", Spec: swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name}}})
+		out.Items = append(out.Items, swarm.Config{ID: "x",
+			Spec: swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name}}})
 	}
 	return out, nil
 }
@@ -119,7 +120,7 @@ func (p posted) text() string {
 	p.sort()
 	for _, n := range p.Networks {
 		if n.IPAM != nil {
-			n.IPAM.Config = slices.DeleteFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet == netip.Prefix{} })
+			n.IPAM.Config = slices.DeleteFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return !c.Subnet.IsValid() })
 		}
 	}
 	for _, s := range p.Services {

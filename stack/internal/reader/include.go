@@ -194,7 +194,8 @@ func (r *reader) extended(path string, vars *variables, place string) (*layer, e
 	l := layers[0]
 	for _, later := range layers[1:] {
 		later.clear(l.model)
-		if err := guarded(func() (err error) { l.model, err = override.Merge(l.model, later.model); return err }); err != nil {
+		err := guarded(func() (err error) { l.model, err = override.Merge(l.model, later.model); return err })
+		if err != nil {
 			return nil, Sources{s}.Located(err)
 		}
 	}

@@ -59,7 +59,8 @@ func Read(ctx context.Context, o Options) (*Stack, error) {
 	if len(o.Files) == 0 {
 		return nil, errors.New("no stack file: name one with -c, or - for standard input")
 	}
-	r := &reader{ctx: ctx, raw: o.Raw, bases: map[extendedKey]*layer{}, unset: map[string]bool{}, warned: map[string]bool{}}
+	r := &reader{ctx: ctx, raw: o.Raw, bases: map[extendedKey]*layer{}, unset: map[string]bool{},
+		warned: map[string]bool{}}
 	layers, err := r.loadNamed(o)
 	// A key of an old format fails validation too, but its refusal says what to use instead.
 	if refusal := r.sources.refusal(); refusal != nil {

@@ -182,7 +182,8 @@ func (s *source) limits(doc *yaml.Node) error {
 				return 0, err
 			}
 			if size += more; size > MaxNodes {
-				return 0, fmt.Errorf("%s:%d: the file has more than %d values when its aliases are expanded", s.name, n.Line, MaxNodes)
+				return 0, fmt.Errorf("%s:%d: the file has more than %d values when its aliases are expanded", s.name, n.Line,
+					MaxNodes)
 			}
 		}
 		sizes[n] = size
