@@ -114,6 +114,9 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 		}
 		switch t.Status.State {
 		case spec.TaskFailed, spec.TaskRejected, spec.TaskComplete:
+			if t.Status.State == spec.TaskComplete && !sv.v.Spec.Restarts(spec.TaskComplete) {
+				continue // it is meant to end
+			}
 			if t.started == 0 || t.ended-t.started <= monitor {
 				return t, false
 			}

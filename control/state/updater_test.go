@@ -455,3 +455,17 @@ func TestOldEndsSlowly(t *testing.T) {
 	c.wantUpdate(id, spec.UpdateCompleted, "")
 	c.wantVersions(id, map[string]int{"V=2": 2})
 }
+
+// TestUpdateOfAProgramThatEnds updates a migration, which exits with 0 within the monitor period.
+func TestUpdateOfAProgramThatEnds(t *testing.T) {
+	c := newCluster(t)
+	c.joinAll(2)
+	sp := svcSpec("migrate", 1)
+	sp.RestartCondition, sp.Update = spec.RestartOnFailure, &spec.UpdateConfig{FailureAction: spec.FailureRollback, Order: spec.StopFirst}
+	id := c.service(sp).ID
+	c.settle()
+	c.fates(func(spec.Task) spec.TaskState { return spec.TaskComplete })
+	c.change(id, env("2"))
+	c.settle()
+	c.wantUpdate(id, spec.UpdateCompleted, "update completed")
+}
