@@ -17,6 +17,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -69,6 +70,11 @@ func newMover(a *nodeAPI, m *member) *mover.Mover {
 		Dial: func(node string) shoalv1connect.NodeClient {
 			// A local network is faster than gzip.
 			return shoalv1connect.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
+		},
+		Pull: func(ctx context.Context, c spec.Container) error {
+			s := spec.TaskSpec{Container: c, Command: []string{"true"}} // an image may have no command
+			_, err := a.cfg.Runtime.Prepare(ctx, runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}, func(string) {})
+			return err
 		},
 		Checkpoint: func() {
 			m.mu.Lock()

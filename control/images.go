@@ -129,9 +129,16 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 		if reader != r.Node {
 			return nil
 		}
+		var runs []spec.Container
 		for _, t := range st.Tasks(state.TaskFilter{Node: reader}) {
-			if r.Image != "" && t.Spec.Image == r.Image {
-				may, login = true, login || t.Spec.RegistryAuth != ""
+			runs = append(runs, t.Spec.Container)
+		}
+		for _, m := range st.Moves() {
+			runs = append(runs, st.MoveImages(m, reader)...)
+		}
+		for _, c := range runs {
+			if r.Image != "" && c.Image == r.Image {
+				may, login = true, login || c.RegistryAuth != ""
 			}
 		}
 		return nil

@@ -133,6 +133,9 @@ func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.
 				if m.Leftover == r.Node || m.Active() && (m.From == r.Node || m.To == r.Node) {
 					resp.Moves = append(resp.Moves, s.moveInfo(st, m))
 				}
+				for _, c := range st.MoveImages(m, r.Node) {
+					resp.Images = append(resp.Images, &shoalv1.SyncVolumesResponse_Image{Move: m.ID, Name: c.Image, Pull: c.Pull, RegistryAuth: c.RegistryAuth})
+				}
 			}
 			return nil
 		})
@@ -165,7 +168,7 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 		if r.Listed {
 			var list []state.FoundVolume
 			for _, v := range r.Volumes {
-				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted()})
+				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted(), Created: v.GetCreatedMs()})
 			}
 			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)
 		}

@@ -96,6 +96,11 @@ func TestReplicaStaysWithItsVolume(t *testing.T) {
 	if err := os.WriteFile(file("node2", "large"), make([]byte, 8<<20), 0o640); err != nil {
 		t.Fatal(err)
 	}
+	// The target gets the image first. Without it the move fails before the replica stops.
+	s.ok("node1", "shoal svc update --pull never db")
+	s.fails("node1", "can't get the replica's image", "shoal volume move -q data node3")
+	s.ok("node1", "shoal svc update --pull missing db")
+	on("node2", 3)
 	s.ok("node1", "shoal volume move data node3")
 	on("node3", 4)
 	s.says("shoal volume inspect --node node3 data", `"kind": "test"`)

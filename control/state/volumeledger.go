@@ -34,6 +34,8 @@ type volumeCopy struct {
 	Node    string `json:"node,omitempty" level:"8"` // ID
 	Empty   bool   `json:"empty,omitempty" level:"8"`
 	Mounted bool   `json:"mounted,omitempty" level:"8"` // it has options, so its files are on another file system
+	// Created is when its node made it, in Unix milliseconds; 0: not known.
+	Created int64 `json:"created,omitempty" level:"8"`
 	// Used is the index at which a replica last started to write to it; 0: none has.
 	Used uint64 `json:"used,omitempty" level:"8"`
 	// LeftBy names the service of a replica that went from this copy to another one, without the data.
@@ -90,7 +92,7 @@ func (l *ledger) drop(v *volume, node string) {
 // transfer notes that the data of one node's copy is on another node now, and its homes with it.
 func (l *ledger) transfer(name, from, to string, index uint64) {
 	v, c := l.ensure(name, to, index)
-	c.Empty, c.Used, c.LeftBy = false, index, ""
+	c.Empty, c.Used, c.LeftBy, c.Created = false, index, "", 0
 	v.rehome(from, to, func(string) bool { return true })
 	l.drop(v, from)
 }

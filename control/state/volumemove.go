@@ -51,6 +51,20 @@ func (s *State) Moves() []spec.VolumeMove {
 	return out
 }
 
+// MoveImages returns the containers of the replicas that a move takes to a node, while the node copies their volumes.
+func (s *State) MoveImages(m spec.VolumeMove, node string) (out []spec.Container) {
+	if m.To != node || m.Phase != spec.MoveCopying {
+		return nil
+	}
+	_, writers := s.moveGroup(m.From, m.Volumes...)
+	for _, r := range writers {
+		if r.active() {
+			out = append(out, r.v.Spec.Task.Container)
+		}
+	}
+	return out
+}
+
 func (s *State) moveByID(id string) *spec.VolumeMove {
 	if i := slices.IndexFunc(s.volumes.moves, func(m *spec.VolumeMove) bool { return m.ID == id }); i >= 0 {
 		return s.volumes.moves[i]

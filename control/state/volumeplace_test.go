@@ -196,6 +196,17 @@ func TestFailoverIsNeverSilent(t *testing.T) {
 	}
 }
 
+func TestNodeHasLostTheVolume(t *testing.T) {
+	d := newDisks(t, 2)
+	task, n := d.only(d.database("db", 1))
+	for created, want := range []string{"", "started on a new copy of volume data: n1 had lost the one with its data"} {
+		d.must(Command{ReportVolumes: &ReportVolumes{Node: n.id, Index: d.s.Index(), Found: []FoundVolume{{Name: "data", Created: int64(created + 1)}}}})
+		if got := d.s.VolumeNote(task.ID); got != want {
+			t.Errorf("note %q, want %q", got, want)
+		}
+	}
+}
+
 func TestSharedVolumeFailsOver(t *testing.T) {
 	d := newDisks(t, 3)
 	id := d.database("web", 2)

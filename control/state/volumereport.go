@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -28,6 +29,7 @@ type FoundVolume struct {
 	Name    string `json:"name,omitempty" level:"8"`
 	Empty   bool   `json:"empty,omitempty" level:"8"`
 	Mounted bool   `json:"mounted,omitempty" level:"8"`
+	Created int64  `json:"created,omitempty" level:"8"` // Unix milliseconds
 }
 
 // VolumesIndex returns the index of the last change to a node's copies or moves. It returns 0 if the managers don't
@@ -81,7 +83,7 @@ func (s *State) isNews(node string, index uint64, f FoundVolume, held map[string
 			return m.Version > index && (m.From == node || m.To == node) && slices.Contains(m.Volumes, f.Name)
 		})
 	}
-	return c.Version <= index && (c.Mounted != f.Mounted || c.Empty != f.Empty && !held[f.Name])
+	return c.Version <= index && (c.Mounted != f.Mounted || c.Created != f.Created || c.Empty != f.Empty && !held[f.Name])
 }
 
 // isGone reports whether the ledger has to forget a copy that its node doesn't list.
@@ -110,7 +112,10 @@ func (s *State) reportVolumes(c *ReportVolumes) Result {
 			continue
 		}
 		vol, here := s.volumes.ensure(f.Name, n.ID, s.index)
-		if here.Mounted = f.Mounted; !held[f.Name] {
+		if here.Created != 0 && here.Created != f.Created && here.hasData() {
+			s.noteRecreated(vol, n)
+		}
+		if here.Mounted, here.Created = f.Mounted, f.Created; !held[f.Name] {
 			here.Empty = f.Empty
 		}
 		if !known && here.hasData() {
@@ -121,6 +126,15 @@ func (s *State) reportVolumes(c *ReportVolumes) Result {
 		s.takeStep(n.ID, step, c.Now)
 	}
 	return Result{}
+}
+
+// noteRecreated records that a node has lost a volume, and that replicas run on the one that it has created instead.
+func (s *State) noteRecreated(vol *volume, n *node) {
+	for _, t := range s.holders(n.ID, vol.name) {
+		if v := s.services[t.Service]; v != nil && vol.hasHome(v.Spec.Name, n.ID) {
+			s.setLack(v, t, lack{vol.name, n.ID, fmt.Sprintf("started on a new copy of volume %s: %s had lost the one with its data", vol.name, n.Name)})
+		}
+	}
 }
 
 // inherit gives a node that has joined again, under a new ID, the homes that it had under its old one.

@@ -145,9 +145,13 @@ func (s *State) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, c *
 	} else {
 		message = fmt.Sprintf("started on %s of volume %s: another service uses the copy on %s", what, u.Name, s.copyNode(had))
 	}
-	t.volumes.Lacks = &lack{Volume: u.Name, Node: had.Node, Message: message}
-	s.event("volume", "diverge", u.Name, u.Name, "service", v.Spec.Name, "task", t.Name, "node", s.nodeName(t.Node),
-		"message", message)
+	s.setLack(v, t, lack{u.Name, had.Node, message})
+}
+
+func (s *State) setLack(v *service, t *task, l lack) {
+	t.volumes.Lacks = &l
+	s.event("volume", "diverge", l.Volume, l.Volume, "service", v.Spec.Name, "task", t.Name, "node", s.nodeName(t.Node),
+		"message", l.Message)
 }
 
 // settleOn makes a copy the home of a slot.

@@ -44,6 +44,8 @@ type Config struct {
 	Dial func(node string) shoalv1connect.NodeClient
 	// Users names the containers that have a volume. With running, it leaves out those that have ended.
 	Users func(ctx context.Context, name string, running bool) ([]string, error)
+	// Pull gets an image onto the node, as a task with these settings would.
+	Pull func(ctx context.Context, c spec.Container) error
 	// Checkpoint saves what the node knows of its tasks, so that the next agent doesn't start those that have ended.
 	Checkpoint func()
 	Log        *slog.Logger
@@ -63,7 +65,7 @@ type Mover struct {
 	told    int                   // how many of these the managers have had a list after
 	moves   []*shoalv1.VolumeMove // that this node has a part in
 	news    chan struct{}         // closed after each answer of the managers
-	working map[string]*job       // by the move's ID, and the part
+	working map[part]*job
 }
 
 // job is this node's work for one move.
@@ -78,7 +80,7 @@ func New(cfg Config) *Mover {
 	if cfg.Store == nil {
 		return nil
 	}
-	return &Mover{cfg: cfg, wake: make(chan struct{}, 1), news: make(chan struct{}), working: map[string]*job{}}
+	return &Mover{cfg: cfg, wake: make(chan struct{}, 1), news: make(chan struct{}), working: map[part]*job{}}
 }
 
 // Changed takes the index of the managers' last change to this node's volumes or moves.
@@ -188,7 +190,7 @@ func (m *Mover) Run(ctx context.Context) {
 			asked = 0 // the managers need a newer list
 		}
 		m.answered(asked, resp)
-		m.follow(ctx, resp.Moves, marked)
+		m.follow(ctx, resp, marked)
 	}
 }
 
@@ -228,7 +230,8 @@ func (m *Mover) answered(asked int, resp *shoalv1.SyncVolumesResponse) {
 func (m *Mover) list() (out []*shoalv1.VolumeCopy, marked []string, err error) {
 	all, err := m.cfg.Store.ListNamed()
 	for _, v := range all {
-		if out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: len(v.Options) > 0}); v.Move != "" {
+		out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: len(v.Options) > 0, CreatedMs: v.Created.UnixMilli()})
+		if v.Move != "" {
 			marked = append(marked, v.Name)
 		}
 	}
@@ -248,41 +251,48 @@ func (m *Mover) steps() (steps []*shoalv1.SyncVolumesRequest_Step, result bool) 
 	return steps, result
 }
 
+// part names a job. The target of a move that has failed fetches first, and removes its copy then.
+type part struct {
+	move    string // ID
+	removes bool
+}
+
 // follow starts and ends jobs as the moves need them, and clears what moves that have ended have left.
-func (m *Mover) follow(ctx context.Context, moves []*shoalv1.VolumeMove, marked []string) {
-	want, staged := map[string]func(context.Context, *job){}, []string(nil)
-	ids := map[string]string{}
-	for _, v := range moves {
-		switch {
-		case v.Leftover == m.cfg.Node:
-			want["remove "+v.Id], ids["remove "+v.Id] = func(ctx context.Context, j *job) { m.removeLeftover(ctx, j, v) }, v.Id
-		case v.To == m.cfg.Node && v.Phase != spec.MoveStarting:
-			want["fetch "+v.Id], ids["fetch "+v.Id] = func(ctx context.Context, j *job) { m.fetch(ctx, j, v) }, v.Id
-			staged = append(staged, v.Id)
+func (m *Mover) follow(ctx context.Context, resp *shoalv1.SyncVolumesResponse, marked []string) {
+	want, staged := map[part]*shoalv1.VolumeMove{}, []string(nil)
+	for _, v := range resp.Moves {
+		if v.Leftover == m.cfg.Node {
+			want[part{v.Id, true}] = v
+		} else if v.To == m.cfg.Node && v.Phase != spec.MoveStarting {
+			want[part{v.Id, false}], staged = v, append(staged, v.Id)
 		}
 	}
 	m.unmark(marked)
-	for key, j := range m.working { // only this goroutine changes the map
-		if want[key] == nil {
+	for p, j := range m.working { // only this goroutine changes the map
+		if want[p] == nil {
 			j.cancel()
 			<-j.done
 			m.mu.Lock()
-			delete(m.working, key)
+			delete(m.working, p)
 			m.mu.Unlock()
 		}
 	}
-	for key, work := range want {
-		if m.working[key] != nil {
+	for p, v := range want {
+		if m.working[p] != nil {
 			continue
 		}
 		ctx, cancel := context.WithCancel(ctx)
-		j := &job{cancel: cancel, step: &shoalv1.SyncVolumesRequest_Step{Move: ids[key]}, done: make(chan struct{})}
+		j := &job{cancel: cancel, step: &shoalv1.SyncVolumesRequest_Step{Move: v.Id}, done: make(chan struct{})}
 		m.mu.Lock()
-		m.working[key] = j
+		m.working[p] = j
 		m.mu.Unlock()
 		m.jobs.Go(func() {
 			defer close(j.done)
-			work(ctx, j)
+			if p.removes {
+				m.removeLeftover(ctx, j, v)
+			} else {
+				m.fetch(ctx, j, v, resp.Images)
+			}
 		})
 	}
 	if err := m.cfg.Store.Unstage(staged); err != nil {

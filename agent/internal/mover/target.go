@@ -23,6 +23,7 @@ const (
 	fewEnough = 16 << 20
 	// giveUpAfter is how long a target tries to reach its source.
 	giveUpAfter = 30 * time.Second
+	pullTimeout = 30 * time.Minute
 	// stalledAfter is how long the source's disk may take for one step.
 	stalledAfter = 2 * time.Minute
 )
@@ -43,8 +44,12 @@ type incoming struct {
 }
 
 // fetch is the target's part of a move.
-func (m *Mover) fetch(ctx context.Context, j *job, v *shoalv1.VolumeMove) {
-	err := (&copying{m, j, v}).run(ctx)
+func (m *Mover) fetch(ctx context.Context, j *job, v *shoalv1.VolumeMove, images []*shoalv1.SyncVolumesResponse_Image) {
+	c := &copying{m, j, v}
+	err := c.pull(ctx, images)
+	if err == nil {
+		err = c.run(ctx)
+	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
@@ -53,6 +58,21 @@ func (m *Mover) fetch(ctx context.Context, j *job, v *shoalv1.VolumeMove) {
 	default:
 		m.report(j, state.StepCopied, nil)
 	}
+}
+
+// pull gets the images of the move's replicas, so that their pause doesn't include that.
+func (c *copying) pull(ctx context.Context, images []*shoalv1.SyncVolumesResponse_Image) error {
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	for _, i := range images {
+		if i.Move != c.of.Id {
+			continue
+		}
+		if err := c.cfg.Pull(ctx, spec.Container{Image: i.Name, Pull: i.Pull, RegistryAuth: i.RegistryAuth}); err != nil {
+			return fmt.Errorf("can't get the replica's image: %w", err)
+		}
+	}
+	return nil
 }
 
 func (c *copying) run(ctx context.Context) error {

@@ -8971,8 +8971,9 @@ type VolumeCopy struct {
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // ID
 	NodeName      string                 `protobuf:"bytes,3,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
 	Empty         bool                   `protobuf:"varint,4,opt,name=empty,proto3" json:"empty,omitempty"`
-	Mounted       bool                   `protobuf:"varint,5,opt,name=mounted,proto3" json:"mounted,omitempty"` // it has options, so its files are on another file system
-	Writers       []string               `protobuf:"bytes,6,rep,name=writers,proto3" json:"writers,omitempty"`  // names of the services whose replicas return to it
+	Mounted       bool                   `protobuf:"varint,5,opt,name=mounted,proto3" json:"mounted,omitempty"`                      // it has options, so its files are on another file system
+	Writers       []string               `protobuf:"bytes,6,rep,name=writers,proto3" json:"writers,omitempty"`                       // names of the services whose replicas return to it
+	CreatedMs     int64                  `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // in a node's list only
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9047,6 +9048,13 @@ func (x *VolumeCopy) GetWriters() []string {
 		return x.Writers
 	}
 	return nil
+}
+
+func (x *VolumeCopy) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
 }
 
 // VolumeMove takes volumes, and the replicas that write to them, to another node (spec.VolumeMove).
@@ -9531,7 +9539,7 @@ type SyncVolumesRequest struct {
 	Node          string                     `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`       // ID, the caller's own
 	Index         uint64                     `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // of an earlier answer, which came before the node listed its volumes; 0: none
 	Listed        bool                       `protobuf:"varint,3,opt,name=listed,proto3" json:"listed,omitempty"`  // volumes has all named volumes of the node
-	Volumes       []*VolumeCopy              `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // name, empty and mounted
+	Volumes       []*VolumeCopy              `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // name, empty, mounted and created_ms
 	Steps         []*SyncVolumesRequest_Step `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
 	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"` // answer when something has changed after index, or after half a second
 	unknownFields protoimpl.UnknownFields
@@ -9611,10 +9619,11 @@ func (x *SyncVolumesRequest) GetWait() bool {
 }
 
 type SyncVolumesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`     // Raft index of this answer
-	Changed       uint64                 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"` // Raft index of the last change to the node's volumes or moves
-	Moves         []*VolumeMove          `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`      // that the node has a part in
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Index         uint64                       `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`     // Raft index of this answer
+	Changed       uint64                       `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"` // Raft index of the last change to the node's volumes or moves
+	Moves         []*VolumeMove                `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`      // that the node has a part in
+	Images        []*SyncVolumesResponse_Image `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9666,6 +9675,13 @@ func (x *SyncVolumesResponse) GetChanged() uint64 {
 func (x *SyncVolumesResponse) GetMoves() []*VolumeMove {
 	if x != nil {
 		return x.Moves
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetImages() []*SyncVolumesResponse_Image {
+	if x != nil {
+		return x.Images
 	}
 	return nil
 }
@@ -15532,6 +15548,75 @@ func (x *SyncVolumesRequest_Step) GetTotalBytes() int64 {
 	return 0
 }
 
+// Image is one that the node needs for the replicas of a move to it.
+type SyncVolumesResponse_Image struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Move          string                 `protobuf:"bytes,1,opt,name=move,proto3" json:"move,omitempty"` // ID
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Pull          string                 `protobuf:"bytes,3,opt,name=pull,proto3" json:"pull,omitempty"`
+	RegistryAuth  string                 `protobuf:"bytes,4,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncVolumesResponse_Image) Reset() {
+	*x = SyncVolumesResponse_Image{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncVolumesResponse_Image) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncVolumesResponse_Image) ProtoMessage() {}
+
+func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
+func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132, 0}
+}
+
+func (x *SyncVolumesResponse_Image) GetMove() string {
+	if x != nil {
+		return x.Move
+	}
+	return ""
+}
+
+func (x *SyncVolumesResponse_Image) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SyncVolumesResponse_Image) GetPull() string {
+	if x != nil {
+		return x.Pull
+	}
+	return ""
+}
+
+func (x *SyncVolumesResponse_Image) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
 type RequestsResponse_Minute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Age           uint32                 `protobuf:"varint,1,opt,name=age,proto3" json:"age,omitempty"`           // 0 (the current minute) to 59
@@ -15547,7 +15632,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15559,7 +15644,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15636,7 +15721,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15648,7 +15733,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15718,7 +15803,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15730,7 +15815,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15879,7 +15964,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15891,7 +15976,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15946,7 +16031,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15958,7 +16043,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16008,7 +16093,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16020,7 +16105,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16093,7 +16178,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16105,7 +16190,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16229,7 +16314,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16241,7 +16326,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16285,7 +16370,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16297,7 +16382,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +16450,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16377,7 +16462,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16419,7 +16504,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16431,7 +16516,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16490,7 +16575,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16502,7 +16587,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17404,7 +17489,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x16\n" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
-	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"\x9b\x01\n" +
+	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"\xba\x01\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -17412,7 +17497,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tnode_name\x18\x03 \x01(\tR\bnodeName\x12\x14\n" +
 	"\x05empty\x18\x04 \x01(\bR\x05empty\x12\x18\n" +
 	"\amounted\x18\x05 \x01(\bR\amounted\x12\x18\n" +
-	"\awriters\x18\x06 \x03(\tR\awriters\"\xd5\x02\n" +
+	"\awriters\x18\x06 \x03(\tR\awriters\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\a \x01(\x03R\tcreatedMs\"\xd5\x02\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -17474,11 +17561,17 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
 	"\fcopied_bytes\x18\x04 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
-	"totalBytes\"q\n" +
+	"totalBytes\"\x98\x02\n" +
 	"\x13SyncVolumesResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x04R\achanged\x12*\n" +
-	"\x05moves\x18\x03 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\"+\n" +
+	"\x05moves\x18\x03 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\x12;\n" +
+	"\x06images\x18\x04 \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\x06images\x1ah\n" +
+	"\x05Image\x12\x12\n" +
+	"\x04move\x18\x01 \x01(\tR\x04move\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04pull\x18\x03 \x01(\tR\x04pull\x12#\n" +
+	"\rregistry_auth\x18\x04 \x01(\tR\fregistryAuth\"+\n" +
 	"\x0fRequestsRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\"\x9a\x02\n" +
 	"\x10RequestsResponse\x12;\n" +
@@ -18072,7 +18165,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 266)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 267)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -18324,23 +18417,24 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*CheckEndpointsRequest_Claim)(nil), // 247: shoal.v1.CheckEndpointsRequest.Claim
 	(*ListVolumesResponse_Drained)(nil), // 248: shoal.v1.ListVolumesResponse.Drained
 	(*SyncVolumesRequest_Step)(nil),     // 249: shoal.v1.SyncVolumesRequest.Step
-	(*RequestsResponse_Minute)(nil),     // 250: shoal.v1.RequestsResponse.Minute
-	(*TraceResponse_Step)(nil),          // 251: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 252: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 253: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 254: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 255: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 256: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 257: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 258: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 259: shoal.v1.ChangesResponse.Change
-	nil,                                 // 260: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 261: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 262: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 263: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 264: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 265: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 266: shoal.v1.DoctorResponse.Object
+	(*SyncVolumesResponse_Image)(nil),   // 250: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 251: shoal.v1.RequestsResponse.Minute
+	(*TraceResponse_Step)(nil),          // 252: shoal.v1.TraceResponse.Step
+	(*StatsResponse_Task)(nil),          // 253: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 254: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 255: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 256: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 257: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 258: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 259: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 260: shoal.v1.ChangesResponse.Change
+	nil,                                 // 261: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 262: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 263: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 264: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 265: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 266: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 267: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	225, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
@@ -18473,234 +18567,235 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	125, // 127: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
 	249, // 128: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
 	126, // 129: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	250, // 130: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	138, // 131: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	140, // 132: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	251, // 133: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	140, // 134: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	27,  // 135: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	252, // 136: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	253, // 137: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	255, // 138: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	256, // 139: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	257, // 140: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	258, // 141: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	154, // 142: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 143: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	259, // 144: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	25,  // 145: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	175, // 146: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	180, // 147: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	180, // 148: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	175, // 149: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	260, // 150: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	261, // 151: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	199, // 152: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	262, // 153: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	263, // 154: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	199, // 155: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	264, // 156: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	28,  // 157: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 158: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	28,  // 159: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	28,  // 160: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	265, // 161: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	266, // 162: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	25,  // 163: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	254, // 164: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	154, // 165: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 166: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	30,  // 167: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	32,  // 168: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	34,  // 169: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	36,  // 170: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	38,  // 171: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	44,  // 172: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	46,  // 173: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	48,  // 174: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	50,  // 175: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	52,  // 176: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	54,  // 177: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	56,  // 178: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	58,  // 179: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	60,  // 180: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	62,  // 181: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	99,  // 182: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	101, // 183: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	103, // 184: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	105, // 185: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	107, // 186: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	109, // 187: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	128, // 188: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	130, // 189: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	112, // 190: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	73,  // 191: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	75,  // 192: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	77,  // 193: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	42,  // 194: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	40,  // 195: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	87,  // 196: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	89,  // 197: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	91,  // 198: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	95,  // 199: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 200: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	93,  // 201: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	173, // 202: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	82,  // 203: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	85,  // 204: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	79,  // 205: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	97,  // 206: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	114, // 207: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	118, // 208: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	121, // 209: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	123, // 210: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	132, // 211: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	63,  // 212: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	65,  // 213: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	67,  // 214: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	69,  // 215: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	176, // 216: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	178, // 217: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	181, // 218: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	183, // 219: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	185, // 220: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	186, // 221: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	188, // 222: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	190, // 223: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	192, // 224: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	194, // 225: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	196, // 226: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	197, // 227: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	200, // 228: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	202, // 229: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	204, // 230: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	206, // 231: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	208, // 232: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	210, // 233: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	148, // 234: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	149, // 235: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	155, // 236: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	152, // 237: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	171, // 238: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	157, // 239: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	159, // 240: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	161, // 241: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	163, // 242: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	165, // 243: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	167, // 244: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	169, // 245: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	142, // 246: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	144, // 247: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	146, // 248: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	139, // 249: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	136, // 250: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	134, // 251: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	223, // 252: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	215, // 253: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	217, // 254: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	219, // 255: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	221, // 256: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	223, // 257: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	213, // 258: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	212, // 259: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	31,  // 260: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	33,  // 261: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	35,  // 262: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	37,  // 263: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	39,  // 264: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	45,  // 265: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	47,  // 266: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	49,  // 267: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	51,  // 268: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	53,  // 269: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	55,  // 270: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	57,  // 271: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	59,  // 272: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	61,  // 273: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	72,  // 274: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	100, // 275: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	102, // 276: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	104, // 277: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	106, // 278: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	108, // 279: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	110, // 280: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	129, // 281: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	131, // 282: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	113, // 283: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	74,  // 284: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	76,  // 285: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	78,  // 286: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	43,  // 287: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	41,  // 288: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	88,  // 289: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	90,  // 290: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	92,  // 291: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	96,  // 292: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 293: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	94,  // 294: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	174, // 295: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	83,  // 296: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	86,  // 297: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	80,  // 298: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	98,  // 299: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	115, // 300: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	120, // 301: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	122, // 302: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	124, // 303: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	133, // 304: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	64,  // 305: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	66,  // 306: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	68,  // 307: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	70,  // 308: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	177, // 309: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	179, // 310: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	182, // 311: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	184, // 312: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	187, // 313: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	187, // 314: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	189, // 315: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	191, // 316: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	193, // 317: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	195, // 318: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	179, // 319: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	198, // 320: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	201, // 321: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	203, // 322: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	205, // 323: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	207, // 324: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	209, // 325: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	211, // 326: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	151, // 327: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	150, // 328: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	156, // 329: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	153, // 330: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	172, // 331: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	158, // 332: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	160, // 333: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	162, // 334: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	164, // 335: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	166, // 336: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	168, // 337: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	170, // 338: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	143, // 339: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	145, // 340: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	147, // 341: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	141, // 342: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	137, // 343: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	135, // 344: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	224, // 345: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	216, // 346: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	218, // 347: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	220, // 348: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	222, // 349: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	224, // 350: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	214, // 351: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	218, // 352: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	260, // [260:353] is the sub-list for method output_type
-	167, // [167:260] is the sub-list for method input_type
-	167, // [167:167] is the sub-list for extension type_name
-	167, // [167:167] is the sub-list for extension extendee
-	0,   // [0:167] is the sub-list for field type_name
+	250, // 130: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	251, // 131: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	138, // 132: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	140, // 133: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	252, // 134: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	140, // 135: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	27,  // 136: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	253, // 137: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	254, // 138: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	256, // 139: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	257, // 140: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	258, // 141: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	259, // 142: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	154, // 143: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 144: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	260, // 145: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	25,  // 146: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	175, // 147: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	180, // 148: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	180, // 149: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	175, // 150: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	261, // 151: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	262, // 152: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	199, // 153: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	263, // 154: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	264, // 155: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	199, // 156: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	265, // 157: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	28,  // 158: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 159: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	28,  // 160: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	28,  // 161: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	266, // 162: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	267, // 163: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	25,  // 164: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	255, // 165: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	154, // 166: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 167: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	30,  // 168: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	32,  // 169: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	34,  // 170: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	36,  // 171: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	38,  // 172: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	44,  // 173: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	46,  // 174: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	48,  // 175: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	50,  // 176: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	52,  // 177: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	54,  // 178: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	56,  // 179: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	58,  // 180: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	60,  // 181: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	62,  // 182: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	99,  // 183: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	101, // 184: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	103, // 185: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	105, // 186: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	107, // 187: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	109, // 188: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	128, // 189: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	130, // 190: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	112, // 191: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	73,  // 192: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	75,  // 193: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	77,  // 194: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	42,  // 195: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	40,  // 196: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	87,  // 197: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	89,  // 198: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	91,  // 199: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	95,  // 200: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 201: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	93,  // 202: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	173, // 203: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 204: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	85,  // 205: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	79,  // 206: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	97,  // 207: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	114, // 208: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	118, // 209: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	121, // 210: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	123, // 211: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	132, // 212: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	63,  // 213: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	65,  // 214: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	67,  // 215: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	69,  // 216: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	176, // 217: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	178, // 218: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	181, // 219: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	183, // 220: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	185, // 221: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	186, // 222: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	188, // 223: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	190, // 224: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	192, // 225: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	194, // 226: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	196, // 227: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	197, // 228: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	200, // 229: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	202, // 230: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	204, // 231: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	206, // 232: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	208, // 233: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	210, // 234: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	148, // 235: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	149, // 236: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	155, // 237: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	152, // 238: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	171, // 239: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	157, // 240: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	159, // 241: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	161, // 242: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	163, // 243: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	165, // 244: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	167, // 245: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	169, // 246: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	142, // 247: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	144, // 248: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	146, // 249: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	139, // 250: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	136, // 251: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	134, // 252: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	223, // 253: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	215, // 254: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	217, // 255: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	219, // 256: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	221, // 257: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	223, // 258: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	213, // 259: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	212, // 260: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	31,  // 261: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	33,  // 262: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	35,  // 263: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	37,  // 264: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	39,  // 265: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	45,  // 266: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	47,  // 267: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	49,  // 268: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	51,  // 269: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	53,  // 270: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	55,  // 271: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	57,  // 272: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	59,  // 273: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	61,  // 274: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	72,  // 275: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	100, // 276: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	102, // 277: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	104, // 278: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	106, // 279: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	108, // 280: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	110, // 281: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	129, // 282: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	131, // 283: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	113, // 284: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	74,  // 285: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	76,  // 286: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	78,  // 287: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	43,  // 288: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	41,  // 289: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	88,  // 290: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	90,  // 291: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	92,  // 292: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	96,  // 293: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 294: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	94,  // 295: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	174, // 296: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 297: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	86,  // 298: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	80,  // 299: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	98,  // 300: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	115, // 301: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	120, // 302: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	122, // 303: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	124, // 304: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	133, // 305: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	64,  // 306: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	66,  // 307: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	68,  // 308: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	70,  // 309: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	177, // 310: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	179, // 311: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	182, // 312: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	184, // 313: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	187, // 314: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	187, // 315: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	189, // 316: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	191, // 317: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	193, // 318: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	195, // 319: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	179, // 320: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	198, // 321: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	201, // 322: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	203, // 323: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	205, // 324: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	207, // 325: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	209, // 326: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	211, // 327: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	151, // 328: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	150, // 329: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	156, // 330: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	153, // 331: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	172, // 332: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	158, // 333: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	160, // 334: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	162, // 335: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	164, // 336: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	166, // 337: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	168, // 338: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	170, // 339: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	143, // 340: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	145, // 341: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	147, // 342: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	141, // 343: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	137, // 344: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	135, // 345: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	224, // 346: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	216, // 347: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	218, // 348: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	220, // 349: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	222, // 350: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	224, // 351: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	214, // 352: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	218, // 353: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	261, // [261:354] is the sub-list for method output_type
+	168, // [168:261] is the sub-list for method input_type
+	168, // [168:168] is the sub-list for extension type_name
+	168, // [168:168] is the sub-list for extension extendee
+	0,   // [0:168] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -18744,14 +18839,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[251].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[252].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   266,
+			NumMessages:   267,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
