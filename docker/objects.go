@@ -135,6 +135,8 @@ func Task(w *shoalv1.Task, of *shoalv1.Service, nets Networks) (swarm.Task, erro
 	// A task that is well has no error: the client shows it in place of how far it is.
 	if state == spec.TaskPending || state == spec.TaskFailed || state == spec.TaskRejected || state == spec.TaskLost {
 		out.Status.Err = t.Status.Message
+	} else if w.VolumeNote != "" {
+		out.Status.Err = w.VolumeNote // the only text that 'docker service ps' shows
 	}
 	for _, a := range t.Attachments {
 		n := nets[a.Network]
