@@ -518,7 +518,7 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 		return out, nil, v.located(err)
 	}
 	for _, w := range append(more, fitted...) {
-		warnings = append(warnings, "service "+v.Spec.Name+": "+w)
+		warnings = append(warnings, v.located(errors.New(w)).Error())
 	}
 	if v.Own != nil {
 		v.Own(&out)
