@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -118,6 +119,10 @@ func (p *Plan) reaches(n rollout.Need, service string, seen map[string]bool) boo
 	return slices.ContainsFunc(p.services[n.Service].needs, func(n rollout.Need) bool { return p.reaches(n, service, seen) })
 }
 
+// sharedPath matches what many services mount at once, often without :ro, and what holds no data: sockets, devices,
+// the kernel's files and the time zone.
+var sharedPath = regexp.MustCompile(`[._](sock|socket)$|^/(proc|sys)(/|$)|^/dev(/[^/]+)?$|^/etc/(localtime|timezone)$`)
+
 // exclusive names what a service can't share with its successor: two databases destroy the files
 // that both write to, and only one program can listen on a port of the node.
 func exclusive(s *shoalv1.ServiceSpec) (out []string) {
@@ -126,7 +131,7 @@ func exclusive(s *shoalv1.ServiceSpec) (out []string) {
 		case m.ReadOnly || m.Source == "":
 		case m.Type == spec.MountVolume:
 			out = append(out, "volume "+m.Source)
-		case m.Type == spec.MountBind:
+		case m.Type == spec.MountBind && !sharedPath.MatchString(path.Clean(m.Source)):
 			out = append(out, path.Clean(m.Source))
 		}
 	}

@@ -54,3 +54,18 @@ func TestHandOver(t *testing.T) {
 		t.Errorf("refusals: %v", refused)
 	}
 }
+
+// TestExclusive: only data makes a pruned service go before its successor. A renamed proxy shares Docker's socket.
+func TestExclusive(t *testing.T) {
+	for source, want := range map[string]bool{
+		"/srv/db": true, "/var/lib/postgresql/": true, "/device/data": true, "/dev/shm/db": true,
+		"/var/run/docker.sock": false, "/run/shoal/docker.sock": false, "/run/dbus/system_bus_socket": false,
+		"/etc/localtime": false, "/etc/timezone": false, "/proc": false, "/sys/fs/cgroup": false, "/dev/null": false,
+	} {
+		var s spec.ServiceSpec
+		s.Task.Image, s.Task.Mounts = "app", []spec.Mount{{Type: spec.MountBind, Source: source, Target: "/x"}}
+		if got := exclusive(api.ServiceSpec(s)); len(got) > 0 != want {
+			t.Errorf("a bind mount of %s: exclusive is %q, want any: %v", source, got, want)
+		}
+	}
+}
