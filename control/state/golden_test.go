@@ -24,8 +24,8 @@ func TestReleasedAndNewest(t *testing.T) {
 	oldAndNew(t, slices.Index(versionstest.Levels, versionstest.Released))
 }
 
-// TestLastLevelAndNewest is the same of the last level that has a commit.
-func TestLastLevelAndNewest(t *testing.T) { oldAndNew(t, len(versionstest.Levels)-1) }
+// TestLastLevelAndNewest is the same of the last level before this build's.
+func TestLastLevelAndNewest(t *testing.T) { oldAndNew(t, Level-1) }
 
 func oldAndNew(t *testing.T, level int) {
 	replay := versionstest.Build(t, "../..", versionstest.Levels[level], "replay", "testdata/replay.go")

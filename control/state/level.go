@@ -32,7 +32,7 @@ var Levels = []string{
 	5: "a volume for each replica, volumes with options, and updates that never share a volume; node.ip in constraints, which ignore case; new managers get the log before they vote; what clients of Docker's API posted; templates in secrets and configs; health checks that only change the timings of the image's; variables without a value; nodes behind a NAT; tasks that share another's network, or have their node's PID, IPC or UTS namespace; real-time signals by name; paused and changed containers",
 	6: "encrypted networks; who may connect to a service; how a service's connections are balanced; attachments that are no task's",
 	7: "containers of Docker Engine; what is learned of an attached container later: its ID, labels and aliases; attaching on workers, with any interface name; services of attached containers; large clusters",
-	8: "replicas that stay with their volumes; moves of volumes; new versions of secrets and configs; updates that keep tasks if these notice no change; removal of networks while a node is down",
+	8: "replicas that stay with their volumes; moves of volumes; new versions of secrets and configs; updates that keep tasks if these notice no change; removal of networks while a node is down; all forms of templates that a swarm accepts",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
