@@ -57,7 +57,7 @@ func TestPublishedPort(t *testing.T) {
 	for _, n := range entries {
 		a := s.addrOf(n)
 		for url, servers := range map[string]int{"http://" + a + ":8080/": 3, "udp://" + a + ":9000": 3, "tcp://" + a + ":9001": 3, "http://" + a + ":8081/": 1} {
-			l := s.outsideLoad("-n", fmt.Sprint(requests()/10*3), url)
+			l := s.outsideLoad("-n", fmt.Sprint(max(30, requests()/10*3)), url)
 			s.fair(url, l, servers)
 			if got := keys(l.Clients); !slices.Equal(got, []string{outsideAddr}) {
 				t.Errorf("%s: servers saw %v, the client is %s", url, got, outsideAddr)
@@ -81,7 +81,7 @@ func TestPublishedPort(t *testing.T) {
 	// From a node to another, and from a task by way of its own and another node.
 	s.fair("node to node", s.parseLoad(s.ok("node1", "%s/load -n 30 http://%s:8080/", bin, s.addrOf("node2"))), 3)
 	for _, n := range entries {
-		s.fair("a task by "+n, s.inTask("c1", "-n 9 -timeout %s http://%s:8080/", slow(2*time.Second), s.addrOf(n)), 3)
+		s.fair("a task by "+n, s.inTask("c1", "-n 30 -timeout %s http://%s:8080/", slow(2*time.Second), s.addrOf(n)), 3)
 	}
 	// While its replicas are scaled, and without any.
 	s.ok("node1", "shoal svc scale web=0")
@@ -93,7 +93,7 @@ func TestPublishedPort(t *testing.T) {
 	}
 	s.ok("node1", "shoal svc scale web=2")
 	for _, n := range entries {
-		s.fair("again", s.outsideLoad("-n", "10", "http://"+s.addrOf(n)+":8080/"), 2)
+		s.fair("again", s.outsideLoad("-n", "30", "http://"+s.addrOf(n)+":8080/"), 2)
 	}
 	s.ok("node1", "shoal svc rm web")
 	s.eventually(slow(10*time.Second), func() error {
