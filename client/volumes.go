@@ -57,6 +57,11 @@ func (c *Client) MoveVolume(ctx context.Context, req *shoalv1.MoveVolumeRequest)
 	return resp.Msg.GetMove(), nil
 }
 
+// MoveEnded reports whether a move is done or has failed.
+func MoveEnded(m *shoalv1.VolumeMove) bool {
+	return m.Phase == spec.MoveDone || m.Phase == spec.MoveFailed
+}
+
 // MoveLine says how far a move is, like "pg: copying to node2: 40% of 2.1GB".
 func MoveLine(m *shoalv1.VolumeMove) string {
 	var what string
@@ -152,7 +157,7 @@ func keptError(m *shoalv1.VolumeMove) error {
 func (c *Client) AwaitDrain(ctx context.Context, node string, before *shoalv1.ListVolumesResponse, show func(*shoalv1.VolumeMove)) error {
 	d := &draining{node: node, show: show, ended: map[string]bool{}, left: map[string]bool{}, busy: time.Now()}
 	for _, m := range before.GetMoves() {
-		d.ended[m.Id] = m.Phase == spec.MoveDone || m.Phase == spec.MoveFailed
+		d.ended[m.Id] = MoveEnded(m)
 	}
 	d.note(before.GetDrained())
 	return c.pollVolumes(ctx, &shoalv1.ListVolumesRequest{Drain: node}, func(resp *shoalv1.ListVolumesResponse) (bool, error) {
@@ -200,7 +205,7 @@ func (d *draining) look(resp *shoalv1.ListVolumesResponse) (done bool, err error
 			continue
 		}
 		d.show(m)
-		if d.ended[m.Id] = m.Phase == spec.MoveDone || m.Phase == spec.MoveFailed; !d.ended[m.Id] {
+		if d.ended[m.Id] = MoveEnded(m); !d.ended[m.Id] {
 			running = m
 		} else if m.Phase == spec.MoveDone {
 			for _, name := range m.Volumes {

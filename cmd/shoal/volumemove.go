@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -248,10 +249,7 @@ func (c *cli) listCopies(ctx context.Context, quiet bool) error {
 	rows, all := [][]string{{"VOLUME NAME", "NODE", "WRITTEN BY", "NOTE"}}, []copyRow{}
 	for i, v := range known.Copies {
 		row := copyRow{v.Name, v.NodeName, append([]string{}, v.Writers...), copyNote(v, known)}
-		by := strings.Join(v.Writers, ",")
-		if by == "" {
-			by = "-"
-		}
+		by := cmp.Or(strings.Join(v.Writers, ","), "-")
 		rows, all = append(rows, []string{v.Name, v.NodeName, by, row.Note}), append(all, row)
 		if quiet && (i == 0 || known.Copies[i-1].Name != v.Name) {
 			fmt.Fprintln(c.out, v.Name)
@@ -269,8 +267,7 @@ func (c *cli) listCopies(ctx context.Context, quiet bool) error {
 
 func copyNote(v *shoalv1.VolumeCopy, known *shoalv1.ListVolumesResponse) string {
 	for _, m := range known.Moves {
-		ended := m.Phase == spec.MoveDone || m.Phase == spec.MoveFailed
-		if !ended && (m.From == v.Node || m.To == v.Node) && slices.Contains(m.Volumes, v.Name) {
+		if !client.MoveEnded(m) && (m.From == v.Node || m.To == v.Node) && slices.Contains(m.Volumes, v.Name) {
 			_, what, _ := strings.Cut(client.MoveLine(m), ": ")
 			return what
 		}
