@@ -122,6 +122,15 @@ type Tuning struct {
 	UDPSize int
 }
 
+// SlowProbes returns t with probes that are factor times as rare, and that wait factor times as long for
+// an answer. Nodes then become suspect and dead that much later.
+func (t Tuning) SlowProbes(factor int) Tuning {
+	usual, f := t.withDefaults(), time.Duration(factor)
+	t.ProbeInterval, t.ProbeTimeout = f*usual.ProbeInterval, f*usual.ProbeTimeout
+	t.PingInterval, t.LookInterval = f*usual.PingInterval, f*usual.LookInterval
+	return t
+}
+
 func def[T comparable](v *T, d T) {
 	var zero T
 	if *v == zero {

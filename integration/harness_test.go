@@ -47,6 +47,10 @@ func slow(d time.Duration) time.Duration {
 	return d
 }
 
+// probeFactor stretches the agents' probes as slow stretches deadlines. In the emulated machine all agents
+// share one CPU. With the usual timers they suspect each other, and a suspect node's replicas lose their share.
+const probeFactor = "SHOAL_PROBE_FACTOR=8"
+
 func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
@@ -131,7 +135,7 @@ func up(t *testing.T, o lab.Options) site {
 	t.Helper()
 	o.Binary = cmp.Or(o.Binary, filepath.Join(bin, "shoal"))
 	if inVM {
-		o.DataPath = "ipvs"
+		o.DataPath, o.AgentEnv = "ipvs", append(o.AgentEnv, probeFactor)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
 	defer cancel()
@@ -194,6 +198,7 @@ var theLab = sync.OnceValues(func() (*lab.Lab, error) {
 	o := lab.Options{Name: labName("it"), Binary: filepath.Join(bin, "shoal")}
 	if inVM {
 		o.DataPath, o.AgentArgs = "ipvs", []string{"--fast-path=network"} // else sockets would balance, not IPVS
+		o.AgentEnv = []string{probeFactor}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
 	defer cancel()

@@ -115,6 +115,9 @@ func TestAgentRefuses(t *testing.T) {
 	s.agentFails("odd", "--data-path", "odd")
 	s.agentFails("ipvs", "--data-path", "ipvs")
 	s.agentFails("70000", "--control-port", "70000")
+	for _, factor := range []string{"0", "11", "1.5"} {
+		s.fails("node1", "from 1 to 10", "env SHOAL_PROBE_FACTOR=%s shoal agent", factor)
+	}
 	// Not root.
 	cmd := exec.Command("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", filepath.Join(bin, "shoal"), "agent", "--data-dir", "/tmp/nosuch-shoal")
 	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "root") {

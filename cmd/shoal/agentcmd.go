@@ -109,6 +109,13 @@ Their sockets would give a task control of the cluster or the node.`,
 					return usageError(cmd, fmt.Errorf("SHOAL_LARGE_ABOVE=%q: use a number of nodes, at least 1", s))
 				}
 			}
+			if s := os.Getenv("SHOAL_PROBE_FACTOR"); s != "" {
+				n, err := strconv.Atoi(strings.TrimSpace(s))
+				if err != nil || n < 1 || n > 10 {
+					return usageError(cmd, fmt.Errorf("SHOAL_PROBE_FACTOR=%q: use a whole number from 1 to 10", s))
+				}
+				cfg.Gossip = cfg.Gossip.SlowProbes(n)
+			}
 			if err := cfg.Validate(); err != nil {
 				return usageError(cmd, err)
 			}
