@@ -148,6 +148,22 @@ func TestReplicaStaysWithItsVolume(t *testing.T) {
 		return nil
 	})
 	s.says("shoal doctor", "every replica has its data")
+
+	// A deploy tells of a start without the data, too.
+	const stack = `services:
+  db:
+    image: box:1
+    command: [echo data > /data/file; exec sleep 1000]
+    stop_grace_period: 100ms
+    volumes: [data:/data]
+    deploy: {x-shoal: {on-missing-volume: empty}, update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==%s]}}
+volumes: {data: {}}
+`
+	for _, step := range [][2]string{{"node3", ""}, {"node1", "warning: st_db.1: started on a new copy of volume st_data: the newer data is on node3\n"}} {
+		if r := s.in(fmt.Sprintf(stack, step[0]), "node1", words("shoal stack deploy -q --resolve-image never -c - st")...); r.code != 0 || r.err != step[1] {
+			t.Errorf("deploy on %s: exit status %d, %q, want %q", step[0], r.code, r.err, step[1])
+		}
+	}
 }
 
 // TestVolumesOfAnEarlierVersion upgrades a cluster that has a service with a volume.

@@ -161,6 +161,10 @@ func (c *cli) deploy(ctx context.Context, plan *stack.Plan, o stack.DeployOption
 		return pendingError{err}
 	case err == nil && !quiet && !o.Detach && !plan.Changed():
 		fmt.Fprintln(c.out, "Nothing has changed")
+	case err == nil && !o.Detach:
+		for _, s := range changed {
+			c.warnOfNotes(ctx, s)
+		}
 	}
 	return err
 }
