@@ -39,8 +39,9 @@ func main() {
 		os.Exit(code)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	stop := exitAfterSignal(ctx, cancel, os.Args[1:])
-	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
+	root := commandTree(os.Stdin, os.Stdout, os.Stderr)
+	stop := exitAfterSignal(ctx, cancel, root, os.Args[1:])
+	code := execute(ctx, root, os.Args[1:])
 	stop()
 	cancel()
 	os.Exit(code)
@@ -63,10 +64,10 @@ const exitInterrupted = 130
 
 // exitAfterSignal ends the process if one of the readers doesn't end in time after a signal, or gets a second
 // signal. release stops catching signals. The returned function stops the watch.
-func exitAfterSignal(ctx context.Context, release func(), args []string) (stop func()) {
-	cmd, _, err := new(cli).root().Find(args)
+func exitAfterSignal(ctx context.Context, release func(), root *cobra.Command, args []string) (stop func()) {
+	cmd, _, err := root.Find(args)
 	if err != nil {
-		return func() {} // run reports it
+		return func() {} // execute reports it
 	}
 	grace, ok := readers[cmd.CommandPath()]
 	if !ok {
@@ -96,14 +97,19 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// run is the whole program but for the process around it.
-func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	c := &cli{in: in, out: out, err: errOut}
-	root := c.root()
-	root.SetArgs(args)
+// commandTree returns the root of all commands, with their input and output.
+func commandTree(in io.Reader, out, errOut io.Writer) *cobra.Command {
+	root := (&cli{in: in, out: out, err: errOut}).root()
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(errOut)
+	return root
+}
+
+// execute runs a command line, reports its error, and returns the exit status.
+func execute(ctx context.Context, root *cobra.Command, args []string) int {
+	root.SetArgs(args)
+	errOut := root.ErrOrStderr()
 	err := unknownCommand(root, args)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
