@@ -43,8 +43,8 @@ func (k *imageKeeper) hold(all []runtime.HeldImage) bool {
 	var list []*shoalv1.HeldImage
 	h := fnv.New64a()
 	for _, i := range all[:min(len(all), maxReported)] {
-		list = append(list, &shoalv1.HeldImage{Name: i.Name, Digest: i.Digest, SinceMs: i.Since.UnixMilli()})
-		fmt.Fprintf(h, "%s %s %d\n", i.Name, i.Digest, i.Since.UnixMilli())
+		list = append(list, &shoalv1.HeldImage{Name: i.Name, Digest: i.Digest, SinceMs: i.Since.UnixMilli(), Pulled: i.Pulled})
+		fmt.Fprintf(h, "%s %s %d %t\n", i.Name, i.Digest, i.Since.UnixMilli(), i.Pulled)
 	}
 	sum := uint64(0) // none
 	if len(list) > 0 {
@@ -112,7 +112,11 @@ func (m *member) FindImage(ctx context.Context, image string) (runtime.ImageSour
 		return runtime.ImageSource{}, err
 	}
 	f := resp.Msg
-	return runtime.ImageSource{Digest: f.Digest, Nodes: f.Nodes, Permit: f.Permit, Worker: f.Worker, WorkerDigest: f.WorkerDigest}, nil
+	src := runtime.ImageSource{Digest: f.Digest, Nodes: f.Nodes, Permit: f.Permit, Worker: f.Worker, WorkerDigest: f.WorkerDigest}
+	if f.PulledMs != 0 {
+		src.Pulled = time.UnixMilli(f.PulledMs)
+	}
+	return src, nil
 }
 
 // ReadImage implements runtime.ImageNodes.

@@ -260,11 +260,20 @@ func (a *nodeAPI) ImageResolve(ctx context.Context, req *connect.Request[shoalv1
 	if err := spec.ValidateImage(req.Msg.Image); err != nil {
 		return nil, invalid("%s", err)
 	}
-	ref, err := s.Resolve(ctx, req.Msg.Image, req.Msg.Auth)
+	var found runtime.ResolvedImage
+	if r, ok := s.(runtime.ImageResolver); ok {
+		found, err = r.ResolveImage(ctx, req.Msg.Image, req.Msg.Auth)
+	} else {
+		found.Ref, err = s.Resolve(ctx, req.Msg.Image, req.Msg.Auth)
+	}
 	if err != nil {
 		return nil, imageError(err)
 	}
-	return connect.NewResponse(&shoalv1.ImageResolveResponse{Ref: ref}), nil
+	resp := &shoalv1.ImageResolveResponse{Ref: found.Ref}
+	if found.RegistryError != nil {
+		resp.PulledMs, resp.RegistryError = found.Pulled.UnixMilli(), found.RegistryError.Error()
+	}
+	return connect.NewResponse(resp), nil
 }
 
 // ImageRemove takes an image away.

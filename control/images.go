@@ -39,6 +39,7 @@ type heldImages struct {
 type heldName struct {
 	digest string
 	since  int64 // Unix milliseconds
+	pulled bool
 }
 
 // holds notes which images a node reports, and tells whether the node has to send the
@@ -59,7 +60,7 @@ func (m *Manager) holds(r *shoalv1.ReportRequest) (want bool) {
 	h := heldImages{sum: r.ImagesSum, names: map[string]heldName{}, digests: map[string]bool{}}
 	for _, i := range r.Images[:min(len(r.Images), maxHeldImages)] {
 		if i != nil && len(i.Name) <= maxImageName && len(i.Digest) <= maxImageName {
-			h.names[i.Name] = heldName{i.Digest, i.SinceMs}
+			h.names[i.Name] = heldName{i.Digest, i.SinceMs, i.Pulled}
 			h.digests[i.Digest] = true
 		}
 	}
@@ -71,6 +72,7 @@ func (m *Manager) holds(r *shoalv1.ReportRequest) (want bool) {
 type found struct {
 	digest string
 	nodes  []string // IDs of those that have it
+	pulled int64    // when a manager last pulled it by this name, in Unix milliseconds; 0 if one loaded it
 	// Where no manager has an image of this name: a worker that does.
 	worker, workerDigest string
 }
@@ -104,6 +106,12 @@ func (m *Manager) findImage(image string, nodes []spec.Node) (f found, err error
 		}
 		if f.digest != "" {
 			f.worker, f.workerDigest = "", ""
+		}
+		if !slices.ContainsFunc(nodes, func(n spec.Node) bool {
+			h := m.images[n.ID].names[ref.String()]
+			return n.Role == spec.RoleManager && h.digest == f.digest && !h.pulled
+		}) {
+			f.pulled = latest
 		}
 	}
 	for _, n := range nodes {
@@ -161,7 +169,7 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 			break
 		}
 	}
-	resp := &shoalv1.FindImageResponse{Digest: f.digest, Worker: f.worker, WorkerDigest: f.workerDigest}
+	resp := &shoalv1.FindImageResponse{Digest: f.digest, Worker: f.worker, WorkerDigest: f.workerDigest, PulledMs: f.pulled}
 	ids := slices.DeleteFunc(f.nodes, func(id string) bool { return id == reader })
 	if f.digest == "" {
 		return connect.NewResponse(resp), nil

@@ -62,6 +62,15 @@ func TestFindImage(t *testing.T) {
 	if f, err := m.findImage("web:1", nodes); err != nil || f.digest != digestA {
 		t.Errorf("after the latest is gone: %+v, %v", f, err)
 	}
+	// A copy counts as pulled only if no manager has loaded it.
+	held("m2", 7, &shoalv1.HeldImage{Name: web, Digest: digestA, SinceMs: 900, Pulled: true})
+	if f, err := m.findImage("web:1", nodes); err != nil || f.pulled != 0 {
+		t.Errorf("loaded on one manager, pulled on another: %+v, %v", f, err)
+	}
+	held("m1", 0)
+	if f, err := m.findImage("web:1", nodes); err != nil || f.pulled != 900 {
+		t.Errorf("only pulled: %+v, %v", f, err)
+	}
 }
 
 // TestImagePermits: a worker is permitted to read the images of its own tasks, those that

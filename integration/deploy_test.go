@@ -395,6 +395,56 @@ services: {web: {image: "%s/web:1", deploy: {update_config: {monitor: 100ms}, pl
 	}
 }
 
+// TestOldCopyOfATag: without its registry, a tag means a manager's copy. A service takes that copy only if
+// it was loaded, or was pulled after the service got its image.
+func TestOldCopyOfATag(t *testing.T) {
+	onlyNative(t)
+	t.Parallel()
+	needContainers(t, "docker")
+	r := withRegistry(t, "oc", lab.Options{Nodes: 2, Managers: 1})
+	f, image := stackFile{r.site, "st", t.TempDir()}, plain+"/web:latest"
+	file := f.file("stack.yml", fmt.Sprintf(`version: "3.8"
+services: {web: {image: "%s", deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname == node2]}}}}`, image))
+	deploy, docker := "shoal stack deploy -c "+file+" st", "env DOCKER_HOST=unix://"+filepath.Join(r.Nodes()[0].Dir, "run/docker.sock")+" docker"
+	const cut = "ip route %s unreachable " + outsideAddr
+	runs := func(version string) {
+		t.Helper()
+		if got := f.versions("st_web", 1); got["version "+version] != 1 {
+			t.Fatalf("the service runs %v, want version %s", got, version)
+		}
+	}
+	r.push(web(t, "amd64", "1"), "web", "latest")
+	f.ok("node1", "shoal pull %s", image)
+	r.push(web(t, "amd64", "2"), "web", "latest")
+	f.ok("node1", "%s", deploy)
+	before := f.ids("web")
+	f.ok("node1", cut, "add")
+	for _, c := range [][2]string{
+		{deploy, "keeps the one that it has"},
+		{"shoal svc update --image " + image + " st_web", "keeps the image that it has"},
+		{docker + " stack deploy -d -c " + file + " st", "could not be accessed"},
+		{docker + " service update -d --image " + image + " st_web", "could not be accessed"},
+	} {
+		if res := f.on("node1", words(c[0])...); res.code != 0 || !strings.Contains(res.err, c[1]) {
+			t.Errorf("%s: exit status %d, %q, want a warning with %q", c[0], res.code, res.err, c[1])
+		}
+		f.keeps("web", before)
+		runs("2")
+	}
+
+	f.ok("node1", cut, "del")
+	r.push(web(t, "amd64", "3"), "web", "latest")
+	f.ok("node1", "shoal pull %s", image)
+	f.ok("node1", cut, "add")
+	f.ok("node1", "%s", deploy)
+	runs("3")
+
+	f.ok("node1", "shoal image load -i %s", web(t, "amd64", "4").archive(t, image))
+	f.ok("node1", "shoal svc update --force st_web")
+	f.ok("node1", "%s", deploy)
+	runs("4")
+}
+
 // TestDeployWithOlderManagers: today's command takes over a stack of managers that can't check a plan.
 func TestDeployWithOlderManagers(t *testing.T) {
 	long(t)

@@ -12,6 +12,7 @@ type HeldImage struct {
 	Name   string // whole
 	Digest string
 	Since  time.Time // when it was loaded or pulled under this name
+	Pulled bool      // from a registry, where the name may mean another image by now
 }
 
 // ImageSource says where in the cluster an image is to be had.
@@ -21,6 +22,8 @@ type ImageSource struct {
 	Permit []byte // shown to the nodes
 	// If no manager has the image: the name of a worker that does, and its digest there.
 	Worker, WorkerDigest string
+	// Pulled is when a manager last pulled the image under this name; zero if one loaded it.
+	Pulled time.Time
 }
 
 // ImagePart is a blob of an image: an index, a manifest, a configuration or a layer.

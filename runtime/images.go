@@ -40,6 +40,19 @@ type Images interface {
 	VolumesInUse(ctx context.Context) (map[string][]string, error)
 }
 
+// ResolvedImage is the image that a name means now.
+type ResolvedImage struct {
+	Ref string // with the digest
+	// Pulled and RegistryError are set if the registry gave no digest, and Ref is what it gave for an earlier pull.
+	Pulled        time.Time
+	RegistryError error
+}
+
+// ImageResolver also tells whether a digest may be out of date. [Images] may have it.
+type ImageResolver interface {
+	ResolveImage(ctx context.Context, image, auth string) (ResolvedImage, error)
+}
+
 // ImageTagger gives images further names. [Images] may have it.
 type ImageTagger interface {
 	// TagImage names an image so, besides. Another image that has the name loses it.

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -49,8 +50,9 @@ func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, warning
 
 // resolved is what a registry said of an image.
 type resolved struct {
+	answer *shoalv1.ImageResolveResponse
 	digest string
-	why    string // there is no digest
+	why    string // the registry gave no digest
 	warned bool
 }
 
@@ -70,12 +72,15 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 	r, ok := p.images[image]
 	if !ok {
 		resp, err := p.c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
-		_, r.digest, _ = strings.Cut(ref(resp), "@")
-		r.why = reason(err)
+		if err == nil {
+			r.answer = resp.Msg
+		}
+		_, r.digest, _ = strings.Cut(r.answer.GetRef(), "@")
+		r.why = cmp.Or(r.answer.GetRegistryError(), reason(err))
 		p.images[image] = r
 	}
 	switch {
-	case r.digest != "":
+	case r.digest != "" && !p.c.KeepsImage(ctx, is, r.answer):
 		return image + "@" + r.digest, ""
 	case same:
 		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name)
@@ -85,13 +90,6 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 	r.warned = true
 	p.images[image] = r
 	return image, fmt.Sprintf("image %s can't be resolved (%s): each node pulls it for itself, and they may get different ones", image, r.why)
-}
-
-func ref(resp *connect.Response[shoalv1.ImageResolveResponse]) string {
-	if resp == nil {
-		return ""
-	}
-	return resp.Msg.Ref
 }
 
 func reason(err error) string {

@@ -94,7 +94,7 @@ func (p *plan) update(ctx context.Context, c *client.Client, svc *shoalv1.Servic
 		if strings.ContainsAny(image, " \t\r\n'\"") || strings.HasPrefix(image, "-") {
 			return bad("%q is no name of an image: want NAME[:TAG], like nginx:1.27", image)
 		}
-		if err := e.Container("an image", func(ct *spec.Container) { ct.Image = p.pin(ctx, c, image, ct.RegistryAuth) }); err != nil {
+		if err := e.Container("an image", func(ct *spec.Container) { ct.Image = p.pin(ctx, c, svc, image, ct.RegistryAuth) }); err != nil {
 			return bad("%s", err)
 		}
 		command = append(command, "--image", image)
@@ -115,7 +115,7 @@ func (p *plan) update(ctx context.Context, c *client.Client, svc *shoalv1.Servic
 }
 
 // pin adds the current digest to an image's name, as 'shoal svc update' does.
-func (p *plan) pin(ctx context.Context, c *client.Client, image, auth string) string {
+func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, image, auth string) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
 	defer cancel()
 	resp, err := c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
@@ -123,7 +123,10 @@ func (p *plan) pin(ctx context.Context, c *client.Client, image, auth string) st
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so it may not exist or differ between nodes: "+short(client.Message(err)))
 		return image
 	}
-	p.Image = resp.Msg.Ref
+	if p.Image = resp.Msg.Ref; c.KeepsImage(ctx, svc, resp.Msg) {
+		p.Image = svc.Spec.Task.Container.Image
+		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+short(resp.Msg.RegistryError))
+	}
 	return p.Image
 }
 

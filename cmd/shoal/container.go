@@ -184,10 +184,10 @@ func looksLikeProgram(noun, image string, command []string) string {
 }
 
 // pin gives an image the digest that it has now, so that all replicas are one
-// image. What can't be resolved stays as it is, said as Docker says it.
-func (c *cli) pin(ctx context.Context, node string, ct *spec.Container) (warning string, err error) {
-	req := client.ForNode(&shoalv1.ImageResolveRequest{Image: ct.Image, Auth: ct.RegistryAuth}, node)
-	resp, err := c.node().ImageResolve(ctx, req)
+// image. What can't be resolved stays as it is, said as Docker says it. of is
+// the service that is updated, or nil.
+func (c *cli) pin(ctx context.Context, of *shoalv1.Service, ct *spec.Container) (warning string, err error) {
+	resp, err := c.node().ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: ct.Image, Auth: ct.RegistryAuth}))
 	var answered *connect.Error
 	if err != nil && !errors.As(err, &answered) {
 		return "", err // no agent answers
@@ -195,7 +195,10 @@ func (c *cli) pin(ctx context.Context, node string, ct *spec.Container) (warning
 	if err != nil {
 		return client.Message(err), nil
 	}
-	ct.Image = resp.Msg.Ref
+	if ct.Image = resp.Msg.Ref; c.api().KeepsImage(ctx, of, resp.Msg) {
+		ct.Image = of.Spec.Task.Container.Image
+		fmt.Fprintf(c.err, "warning: %s: service %s keeps the image that it has\n", resp.Msg.RegistryError, of.Spec.Name)
+	}
 	return "", nil
 }
 
@@ -238,7 +241,7 @@ func (c *cli) pinImage(ctx context.Context, t *shoalv1.TaskSpec, cf *containerFl
 		return nil
 	}
 	ct := api.ToContainer(t.Container)
-	why, err := c.pin(ctx, "", &ct)
+	why, err := c.pin(ctx, nil, &ct)
 	if err != nil {
 		return err
 	}

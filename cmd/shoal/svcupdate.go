@@ -132,7 +132,7 @@ remaining old replicas keep running (--update-failure-action). Another update re
 					ct.RegistryAuth = auth
 				}
 				if !noResolve {
-					why, err := c.pin(ctx, "", &ct)
+					why, err := c.pin(ctx, svcs[0], &ct)
 					if err != nil {
 						return err
 					}

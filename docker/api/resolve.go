@@ -64,33 +64,33 @@ func (r *registries) failed(host string, after time.Duration) {
 }
 
 // resolve names an image with the digest that it has now.
-func (s *Server) resolve(ctx context.Context, image, auth string) (string, error) {
+func (s *Server) resolve(ctx context.Context, image, auth string) (*shoalv1.ImageResolveResponse, error) {
 	host := registryOf(image)
 	if s.registries.isSilent(host) {
-		return "", connect.NewError(connect.CodeUnavailable, fmt.Errorf("registry %s did not answer a moment ago", host))
+		return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("registry %s did not answer a moment ago", host))
 	}
 	start := time.Now()
 	resp, err := s.c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
 	if err != nil {
 		s.registries.failed(host, time.Since(start))
-		return "", err
+		return nil, err
 	}
-	return resp.Msg.Ref, nil
+	return resp.Msg, nil
 }
 
 // pin gives an image the digest that it has now, as clients ask servers for since they don't
-// do it themselves. An image that can't be found out stays as it is.
-func (s *Server) pin(ctx context.Context, t *spec.TaskSpec) (warning string) {
+// do it themselves. An image that can't be found out stays as it is. of is nil for a new service.
+func (s *Server) pin(ctx context.Context, of *shoalv1.Service, t *spec.TaskSpec) (warning string) {
 	if strings.Contains(t.Image, "@") || t.Image == "" || t.Pull == spec.PullNever {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, pinTime)
 	defer cancel()
-	ref, err := s.resolve(ctx, t.Image, t.RegistryAuth)
-	if err != nil {
+	found, err := s.resolve(ctx, t.Image, t.RegistryAuth)
+	if err != nil || s.c.KeepsImage(ctx, of, found) {
 		return "image " + t.Image + " could not be accessed on a registry to record its digest. Each node will access " + t.Image + " independently, possibly leading to different nodes running different versions of the image."
 	}
-	t.Image = familiar(ref) // as clients write it when they pin it themselves
+	t.Image = familiar(found.Ref) // as clients write it when they pin it themselves
 	return ""
 }
 
@@ -100,11 +100,14 @@ func (s *Server) distribution(w http.ResponseWriter, r *http.Request) error {
 	if !is {
 		return notFound(w, r)
 	}
-	ref, err := s.resolve(r.Context(), name, auth(r))
+	found, err := s.resolve(r.Context(), name, auth(r))
 	if err != nil {
 		return err
 	}
-	_, digest, pinned := strings.Cut(ref, "@")
+	if found.RegistryError != "" { // the client then posts the tag, and pin decides whether the earlier pull will do
+		return status(http.StatusInternalServerError, "%s", found.RegistryError)
+	}
+	_, digest, pinned := strings.Cut(found.Ref, "@")
 	if !pinned {
 		return status(http.StatusNotFound, "the digest of %s is not known", name)
 	}

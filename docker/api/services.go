@@ -165,7 +165,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	}
 	warnings = append(warnings, fitted...)
 	sp.Task.RegistryAuth = auth(r)
-	if w := s.pin(ctx, &sp.Task); w != "" {
+	if w := s.pin(ctx, nil, &sp.Task); w != "" {
 		warnings = append(warnings, w)
 	}
 	if s.keeps(ctx) {
@@ -253,7 +253,7 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 		sp.Task.RegistryAuth = a
 	}
 	if sp.Task.Image != was.Task.Image {
-		w := s.pin(ctx, &sp.Task)
+		w := s.pin(ctx, v, &sp.Task)
 		if w != "" && client.Pins(was.Task.Image, sp.Task.Image) { // rather than replace the tasks
 			w = "image " + sp.Task.Image + " could not be accessed on a registry to record its digest. The service keeps the digest that it has."
 			sp.Task.Image = was.Task.Image

@@ -64,25 +64,35 @@ const (
 // Resolve returns the image with the digest that its registry now has for it or, if the
 // registry does not know it, the managers, or else this node.
 func (e *Executor) Resolve(ctx context.Context, image, auth string) (string, error) {
+	found, err := e.ResolveImage(ctx, image, auth)
+	return found.Ref, err
+}
+
+// ResolveImage is Resolve, and implements runtime.ImageResolver.
+func (e *Executor) ResolveImage(ctx context.Context, image, auth string) (runtime.ResolvedImage, error) {
+	var none runtime.ResolvedImage
 	name, err := Normalize(image)
 	if err != nil {
-		return "", err
+		return none, err
 	}
 	if _, ok := digestOf(name); ok {
-		return image, nil
+		return runtime.ResolvedImage{Ref: image}, nil
 	}
 	c, cctx, err := e.conn(ctx)
 	if err != nil {
-		return "", err
+		return none, err
 	}
 	here, err := c.GetImage(cctx, name)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return "", e.unavailable(err)
+		return none, e.unavailable(err)
 	}
 	// The latest copy of the managers, of which this node may be one.
 	_, held := e.onNodes(ctx, image)
 	if held.Digest == "" && err == nil {
-		held.Digest = here.Target().Digest.String()
+		own := heldImage(here.Metadata())
+		if held.Digest = own.Digest; own.Pulled {
+			held.Pulled = own.Since
+		}
 	}
 	// A registry that can't be reached is no reason to wait for long for the digest
 	// of an image that is in the cluster.
@@ -95,20 +105,22 @@ func (e *Executor) Resolve(ctx context.Context, image, auth string) (string, err
 	got := &transfer{}
 	res, rerr := e.resolver(rctx, name, auth, got)
 	if rerr != nil {
-		return "", rerr
+		return none, rerr
 	}
 	_, desc, rerr := res.Resolve(rctx, name)
-	switch {
-	case rerr == nil:
-		return name + "@" + desc.Digest.String(), nil
-	case held.Digest != "":
-		return name + "@" + held.Digest, nil
+	if rerr == nil {
+		return runtime.ResolvedImage{Ref: name + "@" + desc.Digest.String()}, nil
 	}
 	rerr = explainPull(image, fmt.Errorf("%s: %w", unresolved, got.reason(rerr)))
-	if held.Worker != "" {
-		return "", fmt.Errorf("%w; no manager has the image either, but node %s, a worker, does: to use its image, write %s@%s", rerr, held.Worker, shown(name), held.WorkerDigest)
+	switch {
+	case !held.Pulled.IsZero():
+		return runtime.ResolvedImage{Ref: name + "@" + held.Digest, Pulled: held.Pulled, RegistryError: rerr}, nil
+	case held.Digest != "":
+		return runtime.ResolvedImage{Ref: name + "@" + held.Digest}, nil
+	case held.Worker != "":
+		return none, fmt.Errorf("%w; no manager has the image either, but node %s, a worker, does: to use its image, write %s@%s", rerr, held.Worker, shown(name), held.WorkerDigest)
 	}
-	return "", rerr
+	return none, rerr
 }
 
 // Prepare implements runtime.Executor.

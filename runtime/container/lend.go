@@ -31,13 +31,18 @@ func (e *Executor) HeldImages(ctx context.Context) ([]runtime.HeldImage, error) 
 	}
 	out := make([]runtime.HeldImage, 0, len(all))
 	for _, i := range all {
-		h := runtime.HeldImage{Name: i.Name, Digest: i.Target.Digest.String(), Since: i.CreatedAt}
-		if ms, err := strconv.ParseInt(i.Labels[labelSince], 10, 64); err == nil {
-			h.Since = time.UnixMilli(ms)
-		}
-		out = append(out, h)
+		out = append(out, heldImage(i))
 	}
 	return out, nil
+}
+
+func heldImage(i images.Image) runtime.HeldImage {
+	by := i.Labels[labelBy]
+	h := runtime.HeldImage{Name: i.Name, Digest: i.Target.Digest.String(), Since: i.CreatedAt, Pulled: by == "user" || by == "task"}
+	if ms, err := strconv.ParseInt(i.Labels[labelSince], 10, 64); err == nil {
+		h.Since = time.UnixMilli(ms)
+	}
+	return h
 }
 
 // OpenImage implements runtime.SharedImages.

@@ -8623,6 +8623,7 @@ type HeldImage struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // whole: host, repository, tag or digest
 	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	SinceMs       int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // when it was loaded or pulled under this name
+	Pulled        bool                   `protobuf:"varint,4,opt,name=pulled,proto3" json:"pulled,omitempty"`                  // from a registry, where the name may mean another image by now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8676,6 +8677,13 @@ func (x *HeldImage) GetSinceMs() int64 {
 		return x.SinceMs
 	}
 	return 0
+}
+
+func (x *HeldImage) GetPulled() bool {
+	if x != nil {
+		return x.Pulled
+	}
+	return false
 }
 
 type ReportResponse struct {
@@ -8895,6 +8903,7 @@ type FindImageResponse struct {
 	// If no manager has the image: a worker that does, by name, and its digest there.
 	Worker        string `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
 	WorkerDigest  string `protobuf:"bytes,5,opt,name=worker_digest,json=workerDigest,proto3" json:"worker_digest,omitempty"`
+	PulledMs      int64  `protobuf:"varint,6,opt,name=pulled_ms,json=pulledMs,proto3" json:"pulled_ms,omitempty"` // when a manager last pulled it under this name; 0 if one loaded it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8962,6 +8971,13 @@ func (x *FindImageResponse) GetWorkerDigest() string {
 		return x.WorkerDigest
 	}
 	return ""
+}
+
+func (x *FindImageResponse) GetPulledMs() int64 {
+	if x != nil {
+		return x.PulledMs
+	}
+	return 0
 }
 
 // VolumeCopy is a named volume on one node.
@@ -12708,8 +12724,12 @@ func (x *ImageResolveRequest) GetAuth() string {
 }
 
 type ImageResolveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"` // with the digest
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ref   string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"` // with the digest
+	// Set if the registry gave no digest, and ref is what it gave for an earlier pull: the time of that pull,
+	// and the registry's error.
+	PulledMs      int64  `protobuf:"varint,2,opt,name=pulled_ms,json=pulledMs,proto3" json:"pulled_ms,omitempty"`
+	RegistryError string `protobuf:"bytes,3,opt,name=registry_error,json=registryError,proto3" json:"registry_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12747,6 +12767,20 @@ func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
 func (x *ImageResolveResponse) GetRef() string {
 	if x != nil {
 		return x.Ref
+	}
+	return ""
+}
+
+func (x *ImageResolveResponse) GetPulledMs() int64 {
+	if x != nil {
+		return x.PulledMs
+	}
+	return 0
+}
+
+func (x *ImageResolveResponse) GetRegistryError() string {
+	if x != nil {
+		return x.RegistryError
 	}
 	return ""
 }
@@ -17458,11 +17492,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\x05Fault\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"R\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"j\n" +
 	"\tHeldImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x19\n" +
-	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"V\n" +
+	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\x12\x16\n" +
+	"\x06pulled\x18\x04 \x01(\bR\x06pulled\"V\n" +
 	"\x0eReportResponse\x12\x1f\n" +
 	"\vwant_images\x18\x01 \x01(\bR\n" +
 	"wantImages\x12#\n" +
@@ -17483,13 +17518,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10FindImageRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x16\n" +
-	"\x06reader\x18\x03 \x01(\tR\x06reader\"\x96\x01\n" +
+	"\x06reader\x18\x03 \x01(\tR\x06reader\"\xb3\x01\n" +
 	"\x11FindImageResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x16\n" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
-	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\"\xba\x01\n" +
+	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\x12\x1b\n" +
+	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xba\x01\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -17849,9 +17885,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\"?\n" +
 	"\x13ImageResolveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x12\n" +
-	"\x04auth\x18\x02 \x01(\tR\x04auth\"(\n" +
+	"\x04auth\x18\x02 \x01(\tR\x04auth\"l\n" +
 	"\x14ImageResolveResponse\x12\x10\n" +
-	"\x03ref\x18\x01 \x01(\tR\x03ref\"@\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x1b\n" +
+	"\tpulled_ms\x18\x02 \x01(\x03R\bpulledMs\x12%\n" +
+	"\x0eregistry_error\x18\x03 \x01(\tR\rregistryError\"@\n" +
 	"\x12ImageRemoveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"B\n" +
