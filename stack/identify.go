@@ -51,7 +51,6 @@ func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, warning
 // resolved is what a registry said of an image.
 type resolved struct {
 	answer *shoalv1.ImageResolveResponse
-	digest string
 	why    string // the registry gave no digest
 	warned bool
 }
@@ -75,13 +74,13 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 		if err == nil {
 			r.answer = resp.Msg
 		}
-		_, r.digest, _ = strings.Cut(r.answer.GetRef(), "@")
 		r.why = cmp.Or(r.answer.GetRegistryError(), reason(err))
 		p.images[image] = r
 	}
+	_, digest, _ := strings.Cut(r.answer.GetRef(), "@")
 	switch {
-	case r.digest != "" && !p.c.KeepsImage(ctx, is, r.answer):
-		return image + "@" + r.digest, ""
+	case digest != "" && !p.c.KeepsImage(ctx, is, r.answer):
+		return image + "@" + digest, ""
 	case same:
 		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name)
 	case r.warned:
