@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -94,13 +95,19 @@ func TestBadInput(t *testing.T) {
 // until it ends by itself or the test kills it.
 func (s site) agentFails(want string, args ...string) {
 	s.Helper()
+	s.agentFailsWith(nil, want, args...)
+}
+
+// agentFailsWith is agentFails with variables, each as NAME=VALUE.
+func (s site) agentFailsWith(env []string, want string, args ...string) {
+	s.Helper()
 	dir := s.TempDir()
 	all := append([]string{"shoal", "agent", "--node-name", "x", "--instance", "shoal-x", "--data-dir", dir + "/data", "--run-dir", dir + "/run", "--socket", dir + "/sock"}, args...)
 	done := make(chan result, 1)
-	go func() { done <- s.on("node1", append([]string{"timeout", "20"}, all...)...) }()
+	go func() { done <- s.on("node1", slices.Concat([]string{"timeout", "20", "env"}, env, all)...) }()
 	r := <-done
 	if r.code == 0 || r.code == 124 || !strings.Contains(r.err, want) {
-		s.Errorf("agent %v: exit status %d, %q, want a failure with %q", args, r.code, r.err, want)
+		s.Errorf("%v agent %v: exit status %d, %q, want a failure with %q", env, args, r.code, r.err, want)
 	}
 }
 
@@ -116,7 +123,7 @@ func TestAgentRefuses(t *testing.T) {
 	s.agentFails("ipvs", "--data-path", "ipvs")
 	s.agentFails("70000", "--control-port", "70000")
 	for _, factor := range []string{"0", "11", "1.5"} {
-		s.fails("node1", "from 1 to 10", "env SHOAL_PROBE_FACTOR=%s shoal agent", factor)
+		s.agentFailsWith([]string{"SHOAL_PROBE_FACTOR=" + factor}, fmt.Sprintf("shoal: SHOAL_PROBE_FACTOR=%q: use a whole number from 1 to 10", factor))
 	}
 	// Not root.
 	cmd := exec.Command("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", filepath.Join(bin, "shoal"), "agent", "--data-dir", "/tmp/nosuch-shoal")
