@@ -171,11 +171,16 @@ func advertiseAddr(s string, v6 bool) (netip.Addr, error) {
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("addresses of interface %s: %w", s, err)
 	}
+	// A host that is routed by BGP has its address on lo, after 127.0.0.1.
+	routed := slices.ContainsFunc(addrs, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.IsGlobalUnicast()
+	})
 	var other netip.Addr
 	for _, a := range addrs {
 		p, err := netip.ParsePrefix(a.String())
 		switch ip := p.Addr().Unmap(); {
-		case err != nil || ip.IsLinkLocalUnicast():
+		case err != nil || ip.IsLinkLocalUnicast() || routed && ip.IsLoopback():
 		case ip.Is6() == v6:
 			return ip, nil
 		case !other.IsValid():

@@ -138,9 +138,11 @@ type Config struct {
 	// OpenProber opens a socket in the named namespace, by which other nodes are
 	// probed over the data path; nil: they are not.
 	OpenProber func(netns string) (Prober, error)
-	// UnderlayMTU is the MTU of the link that has this node's address, in bytes, 0
-	// if none has it; nil: the others are not told.
+	// UnderlayMTU is the MTU of the routes to the other nodes, in bytes, 0
+	// if it is unknown; nil: the others are not told.
 	UnderlayMTU func() int
+	// UnderlayDevices names the devices that send to the other nodes; nil: unknown.
+	UnderlayDevices func() []string
 	// WatchKernel calls wake after changes of the kernel's that may concern
 	// us, with where they were; nil: the loops' period must do.
 	WatchKernel func(ctx context.Context, wake func([]overlay.Change))

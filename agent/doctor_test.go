@@ -193,6 +193,6 @@ func TestDoctorOnMTU(t *testing.T) {
 	} {
 		peers := []mtuPeer{{name: "n2", router: spec.RouterAddr(2), sizes: sizesTo(1500)}}
 		measureMTU(t.Context(), &longProber{limit: limit, route: 1450}, peers, spec.VXLANOverhead4)
-		says(t, fmt.Sprint(limit), lines(mtuFindings("self", "eth0", peers)), want)
+		says(t, fmt.Sprint(limit), lines(mtuFindings("self", []string{"eth0"}, peers)), want)
 	}
 }

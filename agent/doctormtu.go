@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -78,8 +77,8 @@ func measureMTU(ctx context.Context, p sizeProber, peers []mtuPeer, overhead int
 	}
 }
 
-// mtuFindings reports nodes that long packets don't reach. dev is this node's interface.
-func mtuFindings(self, dev string, peers []mtuPeer) []finding {
+// mtuFindings reports nodes that long packets don't reach. devs are the interfaces that send to them.
+func mtuFindings(self string, devs []string, peers []mtuPeer) []finding {
 	var short []string
 	least, most := 0, 0
 	for _, x := range peers {
@@ -96,8 +95,12 @@ func mtuFindings(self, dev string, peers []mtuPeer) []finding {
 	if short == nil {
 		return []finding{{"ok", "packets of full length arrive", ""}}
 	}
+	var lower []string
+	for _, dev := range devs {
+		lower = append(lower, fmt.Sprintf("ip link set dev %s mtu %d", dev, least))
+	}
 	return []finding{{"error", fmt.Sprintf("the network between %s and %s drops packets longer than %d bytes, but the interfaces have an MTU of %d, so connections hang when they send much", self, strings.Join(short, ", "), least, most),
-		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run 'ip link set dev %s mtu %d' on each node", dev, least)}}
+		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; "))}}
 }
 
 // doctorMTU sends long packets to the nodes that are reachable over VXLAN.
@@ -126,23 +129,9 @@ func (m *member) doctorMTU(ctx context.Context) []finding {
 		return nil
 	}
 	measureMTU(ctx, p, peers, spec.VXLANOverhead(v.Underlay.Addr))
-	return mtuFindings(m.name(), linkOf(v.Underlay.Addr), peers)
-}
-
-// linkOf returns the name of the interface that has an address, or "INTERFACE".
-func linkOf(a netip.Addr) string {
-	links, err := net.Interfaces()
-	if err != nil {
-		return "INTERFACE"
+	devs := []string{"INTERFACE"}
+	if m.cfg.UnderlayDevices != nil {
+		devs = m.cfg.UnderlayDevices()
 	}
-	for _, l := range links {
-		addrs, err := l.Addrs()
-		if err == nil && slices.ContainsFunc(addrs, func(x net.Addr) bool {
-			p, err := netip.ParsePrefix(x.String())
-			return err == nil && p.Addr().Unmap() == a
-		}) {
-			return l.Name
-		}
-	}
-	return "INTERFACE"
+	return mtuFindings(m.name(), devs, peers)
 }

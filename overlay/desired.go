@@ -39,7 +39,7 @@ func (s *State) members(v *spec.View, m *Memo) {
 	if hasOverlay(v) && !v.EncryptAll {
 		vnis = append(vnis, spec.PathNetwork.VNI)
 	}
-	if !v.Complete || len(v.Networks) == 0 {
+	if len(v.Networks) == 0 {
 		return
 	}
 	var peers []string
@@ -55,7 +55,11 @@ func (s *State) members(v *spec.View, m *Memo) {
 			}
 		}
 	}
-	s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: Join(peers), VNIs: Join(vnis), Agents: m.agents(v, agents)})
+	under := Underlay{Addr: v.Underlay.Addr, Peers: Join(peers)}
+	s.Add(under)
+	if v.Complete {
+		s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: under.Peers, VNIs: Join(vnis), Agents: m.agents(v, agents)})
+	}
 }
 
 // network is what the parts of Desired share about one network.

@@ -169,6 +169,7 @@ func TestMembers(t *testing.T) {
 	if part.Get(overlay.Members{}.Key()) != nil {
 		t.Error("members of a View that is not complete")
 	}
+	have.Add(part.Get(overlay.Underlay{}.Key())) // it is observed as it is wanted
 	if ops, _ := overlay.Diff(part, have, time.Time{}); len(ops) != 0 {
 		t.Errorf("a View that is not complete takes away: %v", ops)
 	}

@@ -39,9 +39,6 @@ func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]boo
 	}
 	s.Complete = v.Complete
 	s.Owners[""] = objects.Owner{Kind: objects.Node}
-	if len(v.Networks) > 0 {
-		s.Add(Underlay{v.Underlay.Addr})
-	}
 	s.encryption(v, self)
 	s.path(v, self)
 	s.members(v, m)

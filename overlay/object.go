@@ -73,7 +73,10 @@ const (
 )
 
 // Underlay is the presence of the underlay's local address on some link.
-type Underlay struct{ Addr netip.Addr }
+type Underlay struct {
+	Addr  netip.Addr
+	Peers string // addresses of the nodes, see [Join]. The routes to them give the MTU
+}
 
 // Forwarding is what the ways out need of the host's namespace: IP forwarding,
 // and the nftables table of the given name.
@@ -602,7 +605,7 @@ type State struct {
 	// Complete (wanted only): what is not in this State does not exist and
 	// may be removed from the kernel. See spec.View.Complete.
 	Complete bool
-	// UnderlayMTU is the MTU of the link that has the underlay address, in
+	// UnderlayMTU is the MTU of the routes to the other nodes, in
 	// bytes. Wanted: 0 means as observed. Observed: 0 means no link has it.
 	UnderlayMTU int
 	// Overhead is what VXLAN adds to a packet, in bytes (wanted only).

@@ -235,7 +235,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	dp := vxlan.New(vxlan.Config{Instance: cfg.Instance, FastPath: cfg.FastPath != nil, Log: cfg.Log, Notices: notices})
 	cfg.Overlay = dp
 	cfg.WatchKernel, cfg.Drops = dp.Watch, dp.Drops
-	cfg.UnderlayMTU = dp.UnderlayMTU
+	cfg.UnderlayMTU, cfg.UnderlayDevices = dp.UnderlayMTU, dp.UnderlayDevices
 	if cfg.EncryptionPort != 0 {
 		cfg.WireGuard, cfg.WireGuardInstalled, cfg.Unheard = vxlan.ProbeWireGuard, vxlan.WireGuardInstalled, dp.Unheard
 	}

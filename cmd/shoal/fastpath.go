@@ -39,6 +39,7 @@ func pickFastPath(cfg *agent.Config, want string, notices *nl.Notices) (end func
 		}
 	}
 	fast := tc.New(parts)
+	fast.SendBy(func() []string { return cfg.UnderlayDevices() }) // the caller sets that later
 	cfg.FastPath, cfg.FastPathReason = fast, reason
 	if parts.Sockets == nil {
 		return fast.Close

@@ -44,23 +44,35 @@ type host struct {
 	stamp    nl.Stamp
 	due      time.Time
 	addr     netip.AddrPort
+	senders  []string // see SendBy
 	underlay underlay
 	ends     map[int]device // of egress links, by index
 }
 
+// SendBy sets the function that names the devices that send to the other nodes. The host bypass
+// needs exactly one: with several, the kernel chooses a device for each connection. By default the
+// bypass uses the device that has the node's address. Call SendBy before the first Observe.
+func (d *Dataplane) SendBy(devices func() []string) { d.senders = devices }
+
 // readHost updates d.host if it may have changed.
 func (d *Dataplane) readHost(addr netip.AddrPort) error {
 	stamp, ok := d.cfg.Notices.At(d.cfg.Host, "")
-	if ok && d.host.addr == addr && time.Now().Before(d.host.due) && stamp.Since(d.host.stamp)&(nl.Links|nl.Addrs|nl.Qdiscs) == 0 {
+	var senders []string
+	if d.senders != nil {
+		if senders = d.senders(); len(senders) != 1 {
+			addr = netip.AddrPort{}
+		}
+	}
+	if ok && d.host.addr == addr && slices.Equal(d.host.senders, senders) && time.Now().Before(d.host.due) && stamp.Since(d.host.stamp)&(nl.Links|nl.Addrs|nl.Qdiscs) == 0 {
 		return nil
 	}
-	h := host{stamp: stamp, due: time.Now().Add(sweepPeriod), addr: addr, ends: map[int]device{}}
+	h := host{stamp: stamp, due: time.Now().Add(sweepPeriod), addr: addr, senders: senders, ends: map[int]device{}}
 	err := nl.Do(d.cfg.Host, func() error {
 		links, err := nl.Dump(netlink.LinkList)
 		if err != nil {
 			return fmt.Errorf("list devices: %w", err)
 		}
-		if h.underlay, err = findUnderlay(addr, links); err != nil {
+		if h.underlay, err = findUnderlay(addr, senders, links); err != nil {
 			return err
 		}
 		ends, err := readFilters(slices.DeleteFunc(links, func(l netlink.Link) bool { return !strings.HasPrefix(l.Attrs().Name, reserved.DevEgress) }))
@@ -76,8 +88,8 @@ func (d *Dataplane) readHost(addr netip.AddrPort) error {
 	return nil
 }
 
-// findUnderlay finds the Ethernet device that has an address.
-func findUnderlay(addr netip.AddrPort, links []netlink.Link) (underlay, error) {
+// findUnderlay finds the Ethernet device that sends. Without senders, that is the one with the address.
+func findUnderlay(addr netip.AddrPort, senders []string, links []netlink.Link) (underlay, error) {
 	if !addr.IsValid() {
 		return underlay{}, nil
 	}
@@ -87,7 +99,8 @@ func findUnderlay(addr netip.AddrPort, links []netlink.Link) (underlay, error) {
 	}
 	i := slices.IndexFunc(addrs, func(a netlink.Addr) bool { return a.IP.Equal(net.IP(addr.Addr().AsSlice())) })
 	for _, l := range links {
-		if a := l.Attrs(); i >= 0 && a.Index == addrs[i].LinkIndex && a.EncapType == "ether" {
+		a := l.Attrs()
+		if i >= 0 && a.EncapType == "ether" && (slices.Contains(senders, a.Name) || senders == nil && a.Index == addrs[i].LinkIndex) {
 			return underlay{index: a.Index, port: addr.Port(), maySend: maySend(l)}, nil
 		}
 	}

@@ -36,6 +36,8 @@ type Dataplane struct {
 	cfg  Config
 	calm uint32 // see the constant
 
+	senders func() []string // see SendBy
+
 	mu       sync.Mutex
 	id       uint64               // tells its maps from those of other Dataplanes
 	maps     map[string]*ebpf.Map // all programs that it loads share them

@@ -532,15 +532,9 @@ func observeVXLAN(n overlay.Namespace, l netlink.Link) overlay.VXLAN {
 
 // observeHost reports what is one for the whole node.
 func (d *Dataplane) observeHost(have *overlay.State, want overlay.State, host *place) error {
-	for _, a := range host.addrs {
-		if want.Get(overlay.Underlay{}.Key()) == (overlay.Underlay{Addr: addrOf(a.IP)}) {
-			have.Add(overlay.Underlay{Addr: addrOf(a.IP)})
-			if l := host.byIndex[a.LinkIndex]; l != nil {
-				have.UnderlayMTU = l.Attrs().MTU
-			}
-		}
+	if err := d.observeUnderlay(have, want, host); err != nil {
+		return err
 	}
-	d.underlay.Store(int64(have.UnderlayMTU))
 	// One that is not wanted is looked for as well, to be removed.
 	o, _ := want.Get(overlay.Members{}.Key()).(overlay.Members)
 	o.Table = overlay.MembersTable(d.cfg.Instance)

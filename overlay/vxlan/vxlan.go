@@ -43,7 +43,6 @@ import (
 	"net"
 	"net/netip"
 	"strings"
-	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -87,14 +86,10 @@ type Dataplane struct {
 	// only for the case that someone flushes all nftables rules.
 	routed  *[]string
 	routed6 *[]string // as routed, of IPv6
-	// underlay is the MTU of the link that has the node's address, as last seen.
-	underlay atomic.Int64
+
+	underlay underlay
 	wg       wireGuard
 }
-
-// UnderlayMTU is the MTU in bytes of the link that has the node's underlay address,
-// as it was last seen; 0: there is none. It may be called from any goroutine.
-func (d *Dataplane) UnderlayMTU() int { return int(d.underlay.Load()) }
 
 var _ overlay.Dataplane = (*Dataplane)(nil)
 
