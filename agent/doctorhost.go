@@ -40,7 +40,8 @@ func (m *member) doctorHost(ctx context.Context, check checkFunc) {
 	if a != nil && m.cfg.HostRoutes != nil {
 		report(check, "subnets", subnetFindings(a.Networks, m.cfg.HostRoutes(), m.nodeAddrs()))
 	}
-	report(check, "mtu", m.doctorMTU(ctx))
+	_, sizes := m.doctorMTU(ctx, func(p spec.Peer) bool { return m.paths.works(p.ID) })
+	report(check, "mtu", sizes)
 	report(check, "resolvers", resolverFindings(m.dns.FailedResolvers()))
 }
 

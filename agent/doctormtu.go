@@ -25,7 +25,7 @@ var usualMTUs = []int{8900, 8000, 4000, 1500, 1492, 1480, 1476, 1460, 1450, 1440
 const (
 	mtuWait  = time.Second // for the answers to long packets
 	mtuPeers = 16          // nodes that are tried at most
-	mtuSends = 2           // of each packet, as one may be lost
+	mtuSends = 5           // of each packet at most, because some may be lost
 )
 
 // sizesTo returns the packet sizes to try where the devices of both ends allow mtu, in
@@ -53,25 +53,28 @@ func measureMTU(ctx context.Context, p sizeProber, peers []mtuPeer, overhead int
 	type sent struct{ peer, size int }
 	of := map[uint16]sent{} // by sequence number
 	seq := uint16(0)
-	for range mtuSends {
+	whole := func() bool {
+		return !slices.ContainsFunc(peers, func(x mtuPeer) bool { return x.largest < x.sizes[0] })
+	}
+	// Rounds are counted, not timed, so that a stall of this process loses no answers.
+	const reads = 40 // after each sending
+	for round := range mtuSends * reads {
 		for i, x := range peers {
 			for _, size := range x.sizes {
+				if round%reads != 0 || size <= x.largest {
+					break
+				}
 				if seq++; p.SendSize(x.router, seq, size-overhead) == nil {
 					of[seq] = sent{i, size}
 				}
 			}
 		}
-	}
-	whole := func() bool {
-		return !slices.ContainsFunc(peers, func(x mtuPeer) bool { return x.largest < x.sizes[0] })
-	}
-	for end := time.Now().Add(mtuWait); time.Now().Before(end) && !whole(); {
 		err := p.Read(func(from netip.Addr, seq uint16) {
 			if s, ok := of[seq]; ok && peers[s.peer].router == from {
 				peers[s.peer].largest = max(peers[s.peer].largest, s.size)
 			}
 		})
-		if err != nil || !sleep.For(ctx, 5*time.Millisecond) {
+		if err != nil || whole() || !sleep.For(ctx, mtuWait/(mtuSends*reads)) {
 			return
 		}
 	}
@@ -103,35 +106,35 @@ func mtuFindings(self string, devs []string, peers []mtuPeer) []finding {
 		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; "))}}
 }
 
-// doctorMTU sends long packets to the nodes that are reachable over VXLAN.
-func (m *member) doctorMTU(ctx context.Context) []finding {
+// doctorMTU sends long packets to the nodes that ask selects. It returns those that it tried.
+func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPeer, []finding) {
 	v := m.data.View()
 	if v == nil || m.cfg.OpenProber == nil || m.cfg.UnderlayMTU == nil {
-		return nil
+		return nil, nil
 	}
 	own := m.cfg.UnderlayMTU()
 	var peers []mtuPeer
 	for _, p := range v.Peers {
-		if len(peers) < mtuPeers && own > 0 && p.MTU > 0 && m.paths.works(p.ID) {
+		if len(peers) < mtuPeers && own > 0 && p.MTU > 0 && ask(p) {
 			peers = append(peers, mtuPeer{name: p.Name, router: spec.RouterAddr(p.Number), sizes: sizesTo(min(own, p.MTU))})
 		}
 	}
 	if len(peers) == 0 {
-		return nil
+		return nil, nil
 	}
 	conn, err := m.cfg.OpenProber(spec.OverlayNetns(m.cfg.Instance, spec.PathNetwork))
 	if err != nil {
-		return nil // the overlay's check says what is wrong with the namespace
+		return nil, nil // the overlay's check says what is wrong with the namespace
 	}
 	defer conn.Close()
 	p, ok := conn.(sizeProber)
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	measureMTU(ctx, p, peers, spec.VXLANOverhead(v.Underlay.Addr))
 	devs := []string{"INTERFACE"}
 	if m.cfg.UnderlayDevices != nil {
 		devs = m.cfg.UnderlayDevices()
 	}
-	return mtuFindings(m.name(), devs, peers)
+	return peers, mtuFindings(m.name(), devs, peers)
 }

@@ -364,7 +364,7 @@ func (m *member) pathsChanged() {
 // pathPort is what the underlay has to let pass.
 func (m *member) pathPort() string {
 	if m.ident.Cluster.Encrypt {
-		return fmt.Sprintf("%d-%d/udp", m.cfg.EncryptionPort, m.cfg.EncryptionPort+1)
+		return encryptionPorts(m.cfg)
 	}
 	return fmt.Sprintf("%d/udp", m.ident.Cluster.DataPathPort)
 }

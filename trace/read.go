@@ -14,12 +14,12 @@ import (
 // nodeWait is how long a node has to answer.
 const nodeWait = 5 * time.Second
 
-// Read reads what a trace needs of the cluster.
-func Read(ctx context.Context, api *client.Client) (Cluster, error) {
-	out := Cluster{Walk: func(ctx context.Context, node string, req *shoalv1.TraceRequest) (*shoalv1.TraceResponse, error) {
+// onNode turns a call of the API into one that goes to a node, by its ID.
+func onNode[Q, A any](call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error)) func(context.Context, string, *Q) (*A, error) {
+	return func(ctx context.Context, node string, req *Q) (*A, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodeWait)
 		defer cancel()
-		resp, err := api.Node.Trace(ctx, client.ForNode(req, node))
+		resp, err := call(ctx, client.ForNode(req, node))
 		if connect.CodeOf(err) == connect.CodeUnimplemented {
 			return nil, errors.New("its version of Shoal is too old")
 		}
@@ -27,7 +27,12 @@ func Read(ctx context.Context, api *client.Client) (Cluster, error) {
 			return nil, err
 		}
 		return resp.Msg, nil
-	}}
+	}
+}
+
+// Read reads what a trace needs of the cluster.
+func Read(ctx context.Context, api *client.Client) (Cluster, error) {
+	out := Cluster{Walk: onNode(api.Node.Trace), Probe: onNode(api.Node.Probe)}
 	var err error
 	if out.Nodes, _, err = api.Nodes(ctx); err != nil {
 		return out, err

@@ -1,7 +1,7 @@
 // Package trace follows a packet from a task, node or address to another one: through the
 // namespaces of the node that it starts on, over VXLAN or the nodes' network, and through those of
-// the node where it arrives. No packet is sent. Each node's agent tells what its kernel would do
-// ([Walker]), and [Run] puts that together and says in a sentence whether it arrives.
+// the node where it arrives. That packet isn't sent. Each node's agent tells what its kernel would do
+// ([Walker]), and probes the way to the next node. [Run] puts that together and says in a sentence whether it arrives.
 package trace
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -29,6 +30,11 @@ type Cluster struct {
 	Nodes    []*shoalv1.NodeInfo
 	// Walk asks a node, by its ID.
 	Walk func(ctx context.Context, node string, req *shoalv1.TraceRequest) (*shoalv1.TraceResponse, error)
+	// Probe asks a node, by its ID, to probe the path to another one. If it is nil, or fails, a trace
+	// goes by the paths that the nodes have reported.
+	Probe func(ctx context.Context, node string, req *shoalv1.ProbeRequest) (*shoalv1.ProbeResponse, error)
+
+	probes *probes
 }
 
 // Step is what happens to the packet at one place.
@@ -44,6 +50,7 @@ type Step struct {
 type Path struct {
 	Reaches bool     `json:"reaches"`
 	Verdict string   `json:"verdict"`
+	Warning string   `json:"warning,omitempty"` // what is wrong although it arrives
 	Hint    string   `json:"hint,omitempty"`
 	To      string   `json:"to,omitempty"` // the task, or node, where it ends
 	Steps   []Step   `json:"steps"`
@@ -57,6 +64,7 @@ type Result struct {
 	Protocol    string `json:"protocol"`
 	Reaches     bool   `json:"reaches"` // by every path
 	Verdict     string `json:"verdict"`
+	Warning     string `json:"warning,omitempty"` // what is wrong although it arrives; Verdict ends with it
 	Hint        string `json:"hint,omitempty"`
 	Paths       []Path `json:"paths"`
 }
@@ -220,19 +228,58 @@ func Run(ctx context.Context, c Cluster, source, destination string) (*Result, e
 	if err != nil {
 		return nil, err
 	}
+	c.probes = &probes{of: map[leg]*findings.Finding{}}
 	src, ok := c.find(source)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s is no task, service, node or address: see 'shoal ps' and 'shoal node ls'", ErrSource, source)
 	}
 	res := Result{Source: src.label, Destination: destination, Protocol: proto}
-	if src.svc != nil {
-		ts := c.running(src.svc.Id)
-		if len(ts) == 0 {
-			return res.no("see 'shoal svc ps "+src.label+"'", "service %s has no running task to send from", src.label), nil
-		}
-		src = end{label: shortName(ts[0]), task: ts[0]}
-		res.Source = src.label
+	if src.svc == nil {
+		return c.from(ctx, res, src, name, port)
 	}
+	senders := c.senders(src.svc.Id)
+	worst := res.no("see 'shoal svc ps "+src.label+"'", "service %s has no running task to send from", src.label)
+	for i, t := range senders {
+		res.Source = shortName(t)
+		r, err := c.from(ctx, res, end{label: res.Source, task: t}, name, port)
+		if err != nil {
+			return nil, err
+		}
+		if i == 0 {
+			worst = r
+		} else if !r.Reaches || r.Warning != "" && worst.Warning == "" {
+			worst, r.Verdict = r, fmt.Sprintf("%s (from %s at %s)", r.Verdict, r.Source, c.nodeName(t.Node))
+		}
+		if !r.Reaches {
+			break
+		}
+	}
+	return worst, nil
+}
+
+// maxSenders bounds the replicas of a service that a trace starts from.
+const maxSenders = 8
+
+// senders returns a running replica of a service from each node, because the way depends on the
+// node. If none runs yet, it returns the first one that is about to.
+func (c Cluster) senders(service string) []*shoalv1.Task {
+	all := c.running(service)
+	var out []*shoalv1.Task
+	for _, t := range all {
+		if len(out) < maxSenders && t.GetStatus().GetState() == spec.TaskRunning.String() && t.Desired == spec.DesiredRunning &&
+			!slices.ContainsFunc(out, func(o *shoalv1.Task) bool { return o.Node == t.Node }) {
+			out = append(out, t)
+		}
+	}
+	if out == nil {
+		return all[:min(len(all), 1)]
+	}
+	return out
+}
+
+// from traces a packet of a task, node or address. res has the question.
+func (c Cluster) from(ctx context.Context, res Result, src end, name string, port uint16) (*Result, error) {
+	proto := res.Protocol
 	if t := src.task; t != nil && client.Ended(t) {
 		return res.no("see 'shoal ps -a'", "task %s has ended", src.label), nil
 	}
@@ -261,15 +308,27 @@ func Run(ctx context.Context, c Cluster, source, destination string) (*Result, e
 	if why != nil {
 		return res.no(why.hint, "%s", why.text), nil
 	}
+	return c.spread(ctx, res, on, req, dst, targets)
+}
+
+// balanced tells of the load balancer that a packet passed.
+type balanced struct {
+	node    string // ID
+	choices int    // its backends; 0: the packet passed none
+	service string // ID; empty: the packet reached no replica
+}
+
+// spread follows a packet from the node on to some addresses, and to each replica behind them.
+func (c Cluster) spread(ctx context.Context, res Result, on string, req *shoalv1.TraceRequest, dst end, targets []string) (*Result, error) {
+	var by balanced
 	for _, t := range targets {
-		req.Dst = t
-		for pick, n := 0, 1; pick < min(n, maxPaths); pick++ {
+		req.Dst, by = t, balanced{}
+		for pick := 0; pick < min(max(by.choices, 1), maxPaths); pick++ {
 			req.Pick = uint32(pick)
-			p, choices, err := c.follow(ctx, on, req, dst)
+			p, err := c.follow(ctx, on, req, dst, &by)
 			if err != nil {
 				return nil, err
 			}
-			n = max(n, choices)
 			res.Paths = append(res.Paths, p)
 		}
 	}
@@ -283,7 +342,13 @@ func Run(ctx context.Context, c Cluster, source, destination string) (*Result, e
 		}
 	}
 	res.sum(label)
-	return &res, nil
+	if res.Reaches && by.choices > 0 && by.service != "" {
+		c.avoided(ctx, &res, by.node, by.service)
+	}
+	if res.Warning != "" {
+		res.Verdict += "; warning: " + res.Warning
+	}
+	return &res, ctx.Err()
 }
 
 type because struct{ text, hint string }
@@ -373,20 +438,23 @@ func (c Cluster) apart(src, dst end, theirs []string) *because {
 // maxLegs bounds the nodes that a packet passes.
 const maxLegs = 4
 
-// follow leads one packet from node to node.
-func (c Cluster) follow(ctx context.Context, on string, first *shoalv1.TraceRequest, dst end) (Path, int, error) {
+// follow leads one packet from node to node, and notes its load balancer in by.
+func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceRequest, dst end, by *balanced) (Path, error) {
 	p := Path{Steps: []Step{}}
-	req, choices := first, 0
+	var came leg
 	for range maxLegs {
 		node := c.nodeName(on)
 		resp, err := c.Walk(ctx, on, req)
 		if ctx.Err() != nil {
-			return p, 0, ctx.Err()
+			return p, ctx.Err()
 		}
 		if err != nil {
 			p.To = node
 			p.Verdict, p.Hint = c.silent(on, err)
-			return p, choices, nil
+			return p, nil
+		}
+		if req.Tunnel != nil && !c.cross(ctx, &p, came, req, resp) {
+			return p, nil
 		}
 		for _, s := range resp.Steps {
 			p.Steps = append(p.Steps, Step{node, s.Where, s.At, s.Text, s.Rule})
@@ -394,20 +462,24 @@ func (c Cluster) follow(ctx context.Context, on string, first *shoalv1.TraceRequ
 		for _, d := range resp.Doubts {
 			p.Doubts = append(p.Doubts, node+": "+d)
 		}
-		choices = max(choices, int(resp.Choices))
-		p.Hint = resp.Hint
+		if int(resp.Choices) > by.choices {
+			by.node, by.choices = on, int(resp.Choices)
+		}
+		if resp.End == Refused || resp.End == Dropped {
+			p.Warning, p.Hint = "", resp.Hint
+		}
 		switch resp.End {
 		case Delivered:
 			p.Reaches, p.To = true, node
 			p.Verdict = "reaches " + node
 			if t := c.task(resp.Task); t != nil {
-				p.To = shortName(t)
+				p.To, by.service = shortName(t), t.Service
 				p.Verdict = fmt.Sprintf("reaches %s at %s", p.To, node)
 			} else if dst.svc != nil {
 				p.Verdict = fmt.Sprintf("reaches the virtual IP of %s, which %s answers itself", dst.label, node)
 				p.Hint = "trace to a port to see the ways to the replicas"
 			}
-			return p, choices, nil
+			return p, nil
 		case Refused, Dropped:
 			p.To = c.owner(resp.Dst, node)
 			if resp.Reason == Policy {
@@ -418,7 +490,7 @@ func (c Cluster) follow(ctx context.Context, on string, first *shoalv1.TraceRequ
 			if dst.svc != nil && slices.ContainsFunc(dst.svc.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, resp.Dst) }) {
 				c.noReplica(&p, dst.svc, node, resp)
 			}
-			return p, choices, nil
+			return p, nil
 		}
 		next := &shoalv1.TraceRequest{Protocol: req.Protocol, Src: resp.Src, SrcPort: resp.SrcPort, Dst: resp.Dst, DstPort: resp.DstPort, Pick: req.Pick, Tunnel: resp.Tunnel, Outside: resp.Tunnel == nil}
 		to := resp.Dst
@@ -435,17 +507,18 @@ func (c Cluster) follow(ctx context.Context, on string, first *shoalv1.TraceRequ
 			} else {
 				p.Verdict = fmt.Sprintf("dropped: %s sends to %s by VXLAN, which is the address of no node", node, to)
 			}
-			return p, choices, nil
+			return p, nil
 		}
 		if n := c.Nodes[i]; n.Status == "down" {
 			p.To = c.owner(resp.Dst, n.Name)
 			p.Verdict, p.Hint = down(n)
-			return p, choices, nil
+			return p, nil
 		}
-		on, req = c.Nodes[i].Id, next
+		came = leg{on, c.Nodes[i].Id, encryptedTo(c.Nodes[i], to)}
+		on, req = came.to, next
 	}
 	p.Verdict = "dropped: the packet goes round between the nodes"
-	return p, choices, nil
+	return p, nil
 }
 
 // encryptedTo reports whether to is the address that a node has inside of WireGuard.
@@ -529,6 +602,9 @@ func (r *Result) sum(label string) {
 		}
 	}
 	r.Reaches = len(bad) == 0
+	if i := slices.IndexFunc(r.Paths, func(p Path) bool { return p.Warning != "" }); i >= 0 && r.Reaches {
+		r.Warning, r.Hint = r.Paths[i].Warning, r.Paths[i].Hint
+	}
 	switch n := len(r.Paths); {
 	case n == 1:
 		r.Verdict, r.Hint = r.Paths[0].Verdict, r.Paths[0].Hint

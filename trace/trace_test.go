@@ -77,6 +77,18 @@ func TestRun(t *testing.T) {
 			t.Errorf("%s to %s: %+v %v, want %q", x.from, x.to, r, err, x.want)
 		}
 	}
+	// An older node can't probe, but has reported the path.
+	c.Nodes[0].Unreached = []string{"node2"}
+	if r, err := Run(t.Context(), c, "client", "web.1:80"); err != nil || r.Reaches || !strings.Contains(r.Verdict, "4789/udp) between node1 and node2 is blocked") {
+		t.Errorf("a reported path: %+v %v", r, err)
+	}
+	// A probe is newer than the report.
+	c.Probe = func(context.Context, string, *shoalv1.ProbeRequest) (*shoalv1.ProbeResponse, error) {
+		return &shoalv1.ProbeResponse{}, nil
+	}
+	if r, err := Run(t.Context(), c, "client", "web.1:80"); err != nil || !r.Reaches {
+		t.Errorf("a path that works again: %+v %v", r, err)
+	}
 	if _, err := Run(t.Context(), c, "nobody", "web"); err == nil || !strings.Contains(err.Error(), "nobody is no task") {
 		t.Errorf("unknown source: %v", err)
 	}

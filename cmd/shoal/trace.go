@@ -18,13 +18,14 @@ func (c *cli) traceCmd() *cobra.Command {
 		Use:   "trace [OPTIONS] SOURCE DESTINATION[:PORT[/PROTOCOL]]",
 		Short: "Show a packet's way, and where it is dropped",
 		Long: `Trace tells whether a connection from SOURCE gets to DESTINATION, and if not, what drops it.
-It sends no packet: the agents of the nodes on the way read what their kernels would do,
-including the rules of other firewalls.
+It doesn't connect: the agents of the nodes on the way read what their kernels would do,
+including the rules of other firewalls. They probe the overlay network between the nodes.
 
 SOURCE and DESTINATION are tasks, services, nodes or IP addresses. A name stands for what
-it resolves to at SOURCE, for instance a virtual IP; then each replica is tried. The
-protocol is tcp (the default), udp, sctp or icmp. Without a PORT, trace doesn't check
-whether a program listens.
+it resolves to at SOURCE, for instance a virtual IP; then each replica is tried. A
+service as SOURCE stands for one replica on each of up to 8 nodes. The protocol is tcp
+(the default), udp, sctp or icmp. Without a PORT, trace doesn't check whether a program
+listens.
 
 The first line is the result. The others are the steps: each hook and device that the
 packet passes, and the rule that decides there. -o wide also shows rules that only accept.

@@ -218,6 +218,8 @@ const (
 	NodeKernelProcedure = "/shoal.v1.Node/Kernel"
 	// NodeTraceProcedure is the fully-qualified name of the Node's Trace RPC.
 	NodeTraceProcedure = "/shoal.v1.Node/Trace"
+	// NodeProbeProcedure is the fully-qualified name of the Node's Probe RPC.
+	NodeProbeProcedure = "/shoal.v1.Node/Probe"
 	// NodeFlowsProcedure is the fully-qualified name of the Node's Flows RPC.
 	NodeFlowsProcedure = "/shoal.v1.Node/Flows"
 	// NodeRequestsProcedure is the fully-qualified name of the Node's Requests RPC.
@@ -1659,6 +1661,8 @@ type NodeClient interface {
 	Kernel(context.Context, *connect.Request[v1.KernelRequest]) (*connect.Response[v1.KernelResponse], error)
 	// Trace finds out, without sending it, what the node's kernel would do with a packet.
 	Trace(context.Context, *connect.Request[v1.TraceRequest]) (*connect.Response[v1.TraceResponse], error)
+	// Probe sends echoes over the overlay to another node, and tells what is wrong with that path.
+	Probe(context.Context, *connect.Request[v1.ProbeRequest]) (*connect.Response[v1.ProbeResponse], error)
 	// Flows tells which connections the node's kernel tracks, and what rules refused.
 	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
 	// Requests returns the node's counts of connections to a service in the last hour.
@@ -1883,6 +1887,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("Trace")),
 			connect.WithClientOptions(opts...),
 		),
+		probe: connect.NewClient[v1.ProbeRequest, v1.ProbeResponse](
+			httpClient,
+			baseURL+NodeProbeProcedure,
+			connect.WithSchema(nodeMethods.ByName("Probe")),
+			connect.WithClientOptions(opts...),
+		),
 		flows: connect.NewClient[v1.FlowsRequest, v1.FlowsResponse](
 			httpClient,
 			baseURL+NodeFlowsProcedure,
@@ -1940,6 +1950,7 @@ type nodeClient struct {
 	stats        *connect.Client[v1.StatsRequest, v1.StatsResponse]
 	kernel       *connect.Client[v1.KernelRequest, v1.KernelResponse]
 	trace        *connect.Client[v1.TraceRequest, v1.TraceResponse]
+	probe        *connect.Client[v1.ProbeRequest, v1.ProbeResponse]
 	flows        *connect.Client[v1.FlowsRequest, v1.FlowsResponse]
 	requests     *connect.Client[v1.RequestsRequest, v1.RequestsResponse]
 	examine      *connect.Client[v1.DoctorRequest, v1.DoctorResponse]
@@ -2115,6 +2126,11 @@ func (c *nodeClient) Trace(ctx context.Context, req *connect.Request[v1.TraceReq
 	return c.trace.CallUnary(ctx, req)
 }
 
+// Probe calls shoal.v1.Node.Probe.
+func (c *nodeClient) Probe(ctx context.Context, req *connect.Request[v1.ProbeRequest]) (*connect.Response[v1.ProbeResponse], error) {
+	return c.probe.CallUnary(ctx, req)
+}
+
 // Flows calls shoal.v1.Node.Flows.
 func (c *nodeClient) Flows(ctx context.Context, req *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error) {
 	return c.flows.CallUnary(ctx, req)
@@ -2187,6 +2203,8 @@ type NodeHandler interface {
 	Kernel(context.Context, *connect.Request[v1.KernelRequest]) (*connect.Response[v1.KernelResponse], error)
 	// Trace finds out, without sending it, what the node's kernel would do with a packet.
 	Trace(context.Context, *connect.Request[v1.TraceRequest]) (*connect.Response[v1.TraceResponse], error)
+	// Probe sends echoes over the overlay to another node, and tells what is wrong with that path.
+	Probe(context.Context, *connect.Request[v1.ProbeRequest]) (*connect.Response[v1.ProbeResponse], error)
 	// Flows tells which connections the node's kernel tracks, and what rules refused.
 	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
 	// Requests returns the node's counts of connections to a service in the last hour.
@@ -2407,6 +2425,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("Trace")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeProbeHandler := connect.NewUnaryHandler(
+		NodeProbeProcedure,
+		svc.Probe,
+		connect.WithSchema(nodeMethods.ByName("Probe")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeFlowsHandler := connect.NewUnaryHandler(
 		NodeFlowsProcedure,
 		svc.Flows,
@@ -2495,6 +2519,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeKernelHandler.ServeHTTP(w, r)
 		case NodeTraceProcedure:
 			nodeTraceHandler.ServeHTTP(w, r)
+		case NodeProbeProcedure:
+			nodeProbeHandler.ServeHTTP(w, r)
 		case NodeFlowsProcedure:
 			nodeFlowsHandler.ServeHTTP(w, r)
 		case NodeRequestsProcedure:
@@ -2644,6 +2670,10 @@ func (UnimplementedNodeHandler) Kernel(context.Context, *connect.Request[v1.Kern
 
 func (UnimplementedNodeHandler) Trace(context.Context, *connect.Request[v1.TraceRequest]) (*connect.Response[v1.TraceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Trace is not implemented"))
+}
+
+func (UnimplementedNodeHandler) Probe(context.Context, *connect.Request[v1.ProbeRequest]) (*connect.Response[v1.ProbeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Probe is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error) {

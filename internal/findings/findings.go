@@ -1,0 +1,30 @@
+// Package findings names the causes of failing connections. The node that has the facts makes a
+// finding, and 'shoal svc ps', 'shoal trace', 'shoal doctor' and the page show it in the same words.
+package findings
+
+import (
+	"fmt"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+)
+
+// Finding is a cause, and what to do about it.
+type Finding = shoalv1.Finding
+
+// Kinds of findings. Other versions may report more.
+const (
+	Loopback = "loopback" // the program listens only on loopback
+	Port     = "port"     // it listens, but not where a published port leads
+	NoPort   = "no-port"  // a port is published, and it listens nowhere that others reach
+	Address  = "address"  // it listens on some of the task's addresses only
+	Family   = "family"   // it listens on one IP version of two
+	Setup    = "setup"    // a node can't do all that a service or task needs
+	Path     = "path"     // packets between two nodes are lost
+	MTU      = "mtu"      // long packets between two nodes are lost
+)
+
+// Blocked is the finding that echoes between two nodes get no answer. ports are those that carry them.
+func Blocked(from, to, ports string) *Finding {
+	return &Finding{Kind: Path, Message: fmt.Sprintf("the overlay network (%s) between %s and %s is blocked", ports, from, to),
+		Hint: fmt.Sprintf("open %s between them in both directions, in the firewalls of both nodes and of the network", ports)}
+}
