@@ -73,7 +73,7 @@ type forwarder struct {
 	cfg     Config
 	cache   *lru.Cache[string, *cached]
 	flight  singleflight.Group
-	slots   chan struct{}
+	sockets *turns
 	turns   *turns // to send
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -99,7 +99,10 @@ func newForwarder(cfg Config) *forwarder {
 		panic(err) // only for a size that is not positive
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	return &forwarder{cfg: cfg, cache: c, slots: make(chan struct{}, socketLimit()), turns: newTurns(max(1, runtime.GOMAXPROCS(0)/2)), ctx: ctx, cancel: cancel, health: map[serverKey]*health{}}
+	// Few queries are sent at a time. The thousands that one task may ask at once would
+	// otherwise take every processor from the queries that are answered here.
+	senders, sockets := max(1, runtime.GOMAXPROCS(0)/2), socketLimit()
+	return &forwarder{cfg: cfg, cache: c, sockets: newTurns(sockets, sockets), turns: newTurns(senders, senders), ctx: ctx, cancel: cancel, health: map[serverKey]*health{}}
 }
 
 // socketLimit is the number of sockets that may be open to resolvers.

@@ -67,7 +67,7 @@ func newMetrics(s *Server) *metrics {
 	}
 	m.dropped = prometheus.NewCounter(prometheus.CounterOpts{Name: "shoal_dns_dropped_total", Help: "Packets of tasks that were no question, and not answered."})
 	m.all = []prometheus.Collector{queries, seconds, failures, m.dropped,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "shoal_dns_forwarding", Help: "Questions being forwarded now."}, func() float64 { return float64(s.forwards.Load()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "shoal_dns_forwarding", Help: "Questions being forwarded now."}, func() float64 { return float64(s.forwards.used()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "shoal_dns_cached_answers", Help: "Answers of resolvers that are kept."}, func() float64 { return float64(s.forward.cache.Len()) }),
 	}
 	return m

@@ -1,13 +1,11 @@
 package dns
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	mdns "github.com/miekg/dns"
@@ -28,8 +26,10 @@ const (
 	// lost. To a slow one it is later, or all of its work would be done twice.
 	resendMin, resendMax = time.Second, 2 * time.Second
 	maxSends             = 3
-	// noSocket is when to try again to get a socket for another resolver.
-	noSocket = 100 * time.Millisecond
+	// A resolver that has left a steady stream of questions unanswered for as long as patience
+	// gets muteSends of them per muteWindow, if there is another one to ask. That shows
+	// when it is back, and a flood costs little more than with the other resolver alone.
+	muteSends, muteWindow = 16, 50 * time.Millisecond
 )
 
 // serverKey identifies a resolver, by the namespace that it is asked from.
@@ -47,6 +47,10 @@ type health struct {
 	late   bool          // somebody still waits for an answer that is not needed any more
 	plain  time.Time     // until then it is asked without EDNS0
 	typed  time.Time     // until then it is asked for names as they were typed
+	// unanswered is when the stream of questions without an answer began; zero: there is none.
+	// sends counts the questions since window.
+	unanswered, window time.Time
+	sends              int
 	// failed counts the questions in a row that it didn't answer; err and failedAt are the
 	// last one's.
 	failed   int
@@ -103,6 +107,19 @@ func (h *health) patience() time.Duration {
 	return max(patience>>min(h.silent, 8), min(max(2*h.srtt, minSilent), maxSilent))
 }
 
+// sending notes a question that is about to be sent, and tells whether it is more than
+// a mute resolver should get.
+func (h *health) sending(now time.Time) (surplus bool) {
+	if h.unanswered.IsZero() || now.Sub(h.window) > patience {
+		h.unanswered = now
+	}
+	if now.Sub(h.window) >= muteWindow {
+		h.window, h.sends = now, 0
+	}
+	h.sends++
+	return h.sends > muteSends && now.Sub(h.unanswered) >= patience
+}
+
 // try is what came of asking one resolver.
 type try struct {
 	key      serverKey
@@ -154,40 +171,38 @@ func choose(tries []try, now time.Time) (int, time.Time) {
 	return -1, time.Time{}
 }
 
-// due returns the place of the resolver to ask now, or -1 and when there will be one;
+// due returns the place of the resolver to ask now, or -1, and when another one will be due;
 // zero: never. The next one is asked as soon as those before it have failed or taken half
-// of their time, so that its answer is there at the end of that.
-func due(tries []try, now time.Time) (int, time.Time) {
-	var next time.Time
-	sooner := func(t time.Time) {
-		if next.IsZero() || t.Before(next) {
-			next = t
-		}
-	}
+// of their time, so that its answer is there at the end of that. If several are due, the last
+// goes first: the earlier ones have been silent for longer.
+func due(tries []try, now time.Time) (place int, next time.Time) {
+	place = -1
 	for i := range tries {
 		t := &tries[i]
+		var at time.Time
 		switch {
 		case t.asked.IsZero():
 			if i > 0 && !tries[i-1].failed() {
-				if at := tries[i-1].asked.Add(tries[i-1].patience / 2); at.After(now) {
-					sooner(at)
-					return -1, next
-				}
+				at = tries[i-1].asked.Add(tries[i-1].patience / 2)
 			}
-			return i, now
 		case t.m == nil && t.err == nil && t.sends < maxSends:
-			at := t.sent.Add(t.again)
-			if !at.After(now) {
-				return i, now
-			}
-			sooner(at)
+			at = t.sent.Add(t.again)
+		default:
+			continue
+		}
+		if !at.After(now) {
+			place = i
+		}
+		if next = soonest(now, next, at); t.asked.IsZero() {
+			break
 		}
 	}
-	return -1, next
+	return place, next
 }
 
-// settled tells whether waiting for more is in vain: each resolver has failed, or is one
-// that keeps silent and had its time; or when that will be.
+// settled tells whether waiting for more is in vain: each resolver has failed, or one has
+// answered with an error and the others keep silent and had their time. If not, it returns when
+// that will be without another answer; zero: never.
 func settled(tries []try, now time.Time) (bool, time.Time) {
 	var until time.Time
 	some := false
@@ -197,17 +212,20 @@ func settled(tries []try, now time.Time) (bool, time.Time) {
 		if t.failed() {
 			continue
 		}
-		if !t.silent {
+		if !t.silent || t.asked.IsZero() || t.good() {
 			return false, time.Time{}
 		}
 		if end := t.asked.Add(t.patience * notFoundPatience); end.After(until) {
 			until = end
 		}
 	}
-	if until.IsZero() {
+	switch {
+	case until.IsZero():
 		return true, until
+	case !some:
+		return false, time.Time{} // a silent resolver's answer is the only hope
 	}
-	return some && !until.After(now), until
+	return !until.After(now), until
 }
 
 // worst is what to say where no resolver has a good answer: the first that there is.
@@ -223,179 +241,38 @@ func worst(tries []try) (*mdns.Msg, error) {
 			errs = append(errs, fmt.Errorf("resolver %s: no answer", t.key.addr))
 		}
 	}
-	return nil, errors.Join(errs...)
+	return nil, cmp.Or(errors.Join(errs...), errNotAsked)
 }
 
-// States of a question to one resolver.
-const (
-	awaited int32 = iota
-	belated       // the answer is not waited for any more, but wanted
-	done
-)
-
-// askAll asks resolvers in their order. What a later one says counts only once those
-// before it have failed: refused, failed to answer, or kept silent for longer than is
-// usual for them; unsure tells that it is so, and that they may know better.
-// late gets the answer of a resolver that was passed over, if it still comes.
-func (f *forwarder) askAll(ctx context.Context, up *upstreams, q mdns.Question, do, cd bool, late func(*mdns.Msg)) (m *mdns.Msg, unsure bool, err error) {
-	type result struct {
-		i   int
-		m   *mdns.Msg
-		err error
-	}
-	tries := f.tries(up)
-	results := make(chan result, len(tries)*maxSends)
-	var ends []func()
-	chosen := 0
-	defer func() {
-		f.unheard(tries)
-		for _, end := range ends {
-			end()
-		}
-	}()
-	// send asks a resolver, and returns false if there is no socket or no turn for it.
-	// That is waited for only while nobody was asked who may answer: where they are
-	// short, nobody gets a second one.
-	send := func(i int) bool {
-		alone := !slices.ContainsFunc(tries, func(t try) bool { return t.running > 0 && !t.silent })
-		if !f.socket(ctx, up.who, alone) {
-			return false
-		}
-		ectx, cancel := context.WithTimeout(f.ctx, forwardTimeout)
-		var state atomic.Int32
-		t := &tries[i]
-		key := t.key
-		ends = append(ends, func() {
-			if i >= chosen || !f.linger(key, true) {
-				cancel()
-			} else if !state.CompareAndSwap(awaited, belated) {
-				f.linger(key, false)
-			}
-		})
-		t.sent = time.Now()
-		if t.asked.IsZero() {
-			t.asked = t.sent
-		}
-		t.running++
-		t.sends++
-		fl := flags{do: do, cd: cd, typed: t.sends > 1}
-		go func() {
-			defer f.wg.Done()
-			defer cancel()
-			defer func() { <-f.slots }()
-			fl.gone = sync.OnceFunc(f.turns.give)
-			defer fl.gone()
-			m, err := f.exchange(ectx, key, q, fl)
-			if state.Swap(done) == awaited {
-				results <- result{i, m, err}
-				return
-			}
-			f.linger(key, false)
-			if err == nil {
-				late(m)
-			}
-		}()
-		return true
-	}
-	for {
-		now := time.Now()
-		i, until := choose(tries, now)
-		if i >= 0 {
-			chosen = i
-			return tries[i].m, passed(tries[:i], tries[i].m), nil
-		}
-		i, next := due(tries, now)
-		if i >= 0 {
-			if send(i) {
-				continue
-			}
-			next = now.Add(noSocket)
-		} else if over, at := settled(tries, now); over {
-			m, err := worst(tries)
-			return m, true, err
-		} else {
-			until = earliest(until, at)
-		}
-		timer := time.NewTimer(forwardTimeout)
-		if next = earliest(next, until); !next.IsZero() {
-			timer.Reset(time.Until(next))
-		}
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			m, err := worst(tries)
-			return m, true, err
-		case r := <-results:
-			t := &tries[r.i]
-			t.running--
-			if r.err != nil {
-				t.err = r.err
-			} else if !t.good() {
-				t.m = r.m
-			}
-		case <-timer.C:
-		}
-		timer.Stop()
-	}
-}
-
-// passed tells whether one of the resolvers before the one that gave an answer may know
-// better. One that refuses a question leaves it to the others.
-func passed(before []try, m *mdns.Msg) bool {
-	return slices.ContainsFunc(before, func(t try) bool {
-		return t.m == nil || t.m.Rcode != mdns.RcodeRefused || !answers(m)
-	})
-}
-
-// earliest is the first of two times that is not zero.
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// socket takes a socket and a turn to send, which wait has it wait for.
-func (f *forwarder) socket(ctx context.Context, who *asking, wait bool) bool {
-	select {
-	case f.slots <- struct{}{}:
-	default:
-		if !wait {
-			return false
-		}
-		select {
-		case f.slots <- struct{}{}:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	if !wait && !f.turns.try() || wait && f.turns.take(ctx, who) != nil {
-		<-f.slots
-		return false
-	}
-	if !f.begin() {
-		f.turns.give()
-		<-f.slots
-		return false
-	}
-	return true
-}
+// errNotAsked is the failure of a question whose time ran out in the queue.
+var errNotAsked = errors.New("timed out before a resolver could be asked: too many queries")
 
 // tries lists whom to ask.
 func (f *forwarder) tries(up *upstreams) []try {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	out := make([]try, len(up.servers))
 	for i, a := range up.servers {
-		k := serverKey{up.netns, a}
-		t := try{key: k, patience: patience, again: resendMin}
-		if h := f.health[k]; h != nil {
-			t.patience, t.silent = h.patience(), h.silent > 0
-			t.again = min(max(3*h.srtt/2, resendMin), resendMax)
-		}
-		out[i] = t
+		out[i] = f.newTry(serverKey{up.netns, a})
 	}
 	return out
+}
+
+// newTry returns a try with the times that suit what is known of the resolver.
+func (f *forwarder) newTry(k serverKey) try {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	t := try{key: k, patience: patience, again: resendMin}
+	if h := f.health[k]; h != nil {
+		t.patience, t.silent = h.patience(), h.silent > 0
+		t.again = min(max(3*h.srtt/2, resendMin), resendMax)
+	}
+	return t
+}
+
+// sending is [health.sending] for a resolver.
+func (f *forwarder) sending(k serverKey, now time.Time) (surplus bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.healthOf(k).sending(now)
 }
 
 // heard notes that a resolver answered.
@@ -403,7 +280,7 @@ func (f *forwarder) heard(k serverKey, took time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h := f.healthOf(k)
-	h.heard, h.silent, h.failed, h.err = time.Now(), 0, 0, nil
+	h.heard, h.silent, h.failed, h.err, h.unanswered = time.Now(), 0, 0, nil, time.Time{}
 	if h.srtt == 0 {
 		h.srtt = took
 	} else {

@@ -66,7 +66,7 @@ type Server struct {
 	ready    chan struct{} // closed with the first SetZone
 	first    sync.Once
 	forward  *forwarder
-	forwards atomic.Int64 // questions being forwarded
+	forwards *turns // questions being forwarded
 	metrics  *metrics
 	buffers  sync.Pool // *[]byte of maxUDP
 }
@@ -89,7 +89,7 @@ func NewServer(cfg Config) *Server {
 	if cfg.Reachable == nil {
 		cfg.Reachable = routed
 	}
-	s := &Server{cfg: cfg, forward: newForwarder(cfg), ready: make(chan struct{})}
+	s := &Server{cfg: cfg, forward: newForwarder(cfg), forwards: newTurns(maxForwards, taskForwards), ready: make(chan struct{})}
 	s.metrics = newMetrics(s)
 	s.forward.metrics = s.metrics
 	s.buffers.New = func() any { b := make([]byte, maxUDP); return &b }
@@ -154,6 +154,9 @@ func (s *Server) Serve(ctx context.Context, asker func() *Asker, pc net.PacketCo
 // to what was asked before; then those who asked hear that there is none, and ask again.
 const lastAnswers = 500 * time.Millisecond
 
+// readRetry is the pause after a failed read of a UDP socket.
+const readRetry = 10 * time.Millisecond
+
 // maxQuery is the longest query over UDP, in bytes; longer ones are malformed. A name has at most
 // 255, and each task has a buffer of this size.
 const maxQuery = 4096
@@ -163,7 +166,6 @@ func (s *Server) serveUDP(ctx, fctx context.Context, wg *sync.WaitGroup, who *as
 	in := make([]byte, maxQuery)
 	out := make([]byte, maxUDP)
 	var quick scratch
-	var mine atomic.Int64 // questions being forwarded
 	for {
 		n, from, err := udp.ReadFromUDPAddrPort(in)
 		if err != nil {
@@ -173,7 +175,9 @@ func (s *Server) serveUDP(ctx, fctx context.Context, wg *sync.WaitGroup, who *as
 			if errors.Is(err, net.ErrClosed) {
 				return err
 			}
-			// An ICMP error for an answer to a program that has gone.
+			// An ICMP error for an answer to a program that has gone. The pause is for
+			// errors that last.
+			time.Sleep(readRetry)
 			continue
 		}
 		start := time.Now()
@@ -196,9 +200,8 @@ func (s *Server) serveUDP(ctx, fctx context.Context, wg *sync.WaitGroup, who *as
 			s.metrics.replied(resp, fromCluster, start)
 			continue
 		}
-		if s.forwards.Add(1) > maxForwards || mine.Add(1) > taskForwards {
-			s.forwards.Add(-1)
-			mine.Add(-1)
+		place := s.forwards.try(who)
+		if place == nil {
 			resp := failure(req, mdns.RcodeServerFailure)
 			if b := pack(resp, size, out); b != nil {
 				_, _ = udp.WriteToUDPAddrPort(b, from)
@@ -208,8 +211,7 @@ func (s *Server) serveUDP(ctx, fctx context.Context, wg *sync.WaitGroup, who *as
 		}
 		up.who = who
 		wg.Go(func() {
-			defer s.forwards.Add(-1)
-			defer mine.Add(-1)
+			defer place.release()
 			buf := s.buffers.Get().(*[]byte)
 			defer s.buffers.Put(buf)
 			resp, source := s.outside(fctx, up, req)
@@ -356,10 +358,13 @@ func (s *Server) serveConn(ctx context.Context, who *asking, c *client) {
 			return
 		}
 		up.who = who
-		s.forwards.Add(1)
 		c.running.Add(1)
+		place := s.forwards.take(ctx, who)
+		if place == nil {
+			return
+		}
 		wg.Go(func() {
-			defer s.forwards.Add(-1)
+			defer place.release()
 			defer c.running.Add(-1)
 			defer func() { <-running }()
 			resp, source := s.outside(ctx, up, req)

@@ -1,108 +1,163 @@
 package dns
 
 import (
+	"container/list"
 	"context"
 	"sync"
 )
 
-// turns lets few questions at a time go on, those of different tasks by turns: the
-// thousands that one task may ask at once would have every processor to themselves,
-// before the questions of others, and before those that are answered here.
+// turns shares a limited resource among tasks: queries in progress, sockets, or the right to send.
+// Tasks that wait are served in rotation. A task gets another turn only while it has fewer than
+// twice as many as are free, so a task with thousands of queries always leaves some for others.
 type turns struct {
+	all, most int // how many there are, and how many one task may have
+
 	mu   sync.Mutex
 	free int
-	ring []*queue // of tasks that wait, the next in turn first
-	of   map[*asking]*queue
+	ring list.List // of *share: the tasks that wait, the next in turn first
+	of   map[*asking]*share
 }
 
 // asking is who asks: the server of one task. Its address is its identity.
 type asking struct{ asker func() *Asker }
 
-// queue is what waits of one task, the oldest first.
-type queue struct {
+// share is what one task has and waits for.
+type share struct {
 	who     *asking
-	waiting []*turn
+	held    int
+	waiting list.List     // of *turn, the oldest first
+	inRing  *list.Element // nil: nothing waits
 }
 
+// A turn is one unit of the resource, or a place in the queue for it.
 type turn struct {
-	given chan struct{} // closed when it is this one's turn
-	gone  bool          // it waits no more; guarded by turns.mu
+	given chan struct{} // closed when the unit is this turn's
+
+	// Guarded by turns.mu.
+	turns  *turns
+	share  *share        // nil: released
+	queued *list.Element // nil: given or released
 }
 
-func newTurns(n int) *turns { return &turns{free: n, of: map[*asking]*queue{}} }
+func newTurns(all, most int) *turns {
+	return &turns{all: all, most: most, free: all, of: map[*asking]*share{}}
+}
 
-// take waits for a turn, which has to be given back. Nobody has one after an error,
-// which is ctx's.
-func (t *turns) take(ctx context.Context, who *asking) error {
+// claim queues for a turn without waiting for it. The caller must release the turn.
+func (t *turns) claim(who *asking) *turn {
 	t.mu.Lock()
-	if t.free > 0 {
-		t.free--
-		t.mu.Unlock()
-		return nil
+	defer t.mu.Unlock()
+	s := t.of[who]
+	if s == nil {
+		s = &share{who: who}
+		t.of[who] = s
 	}
-	q := t.of[who]
-	if q == nil {
-		q = &queue{who: who}
-		t.of[who] = q
-		t.ring = append(t.ring, q)
+	w := &turn{given: make(chan struct{}), turns: t, share: s}
+	if s.inRing == nil && t.admits(s) {
+		t.give(w)
+		return w
 	}
-	w := &turn{given: make(chan struct{})}
-	q.waiting = append(q.waiting, w)
-	t.mu.Unlock()
+	w.queued = s.waiting.PushBack(w)
+	if s.inRing == nil {
+		s.inRing = t.ring.PushBack(s)
+	}
+	return w
+}
+
+// take waits for a turn. It returns nil if ctx ends first.
+func (t *turns) take(ctx context.Context, who *asking) *turn {
+	w := t.claim(who)
 	select {
 	case <-w.given:
-		return nil
+		return w
 	case <-ctx.Done():
+		w.release()
+		return nil
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	select {
-	case <-w.given:
-		t.next()
-	default:
-		w.gone = true
-	}
-	return ctx.Err()
 }
 
-// try takes a turn if one is to be had now.
-func (t *turns) try() bool {
+// try returns a turn, or nil if the task would have to wait for it.
+func (t *turns) try(who *asking) *turn {
+	w := t.claim(who)
+	if !w.ready() {
+		w.release()
+		return nil
+	}
+	return w
+}
+
+// used returns how many turns are given out.
+func (t *turns) used() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.free == 0 {
+	return t.all - t.free
+}
+
+// ready reports whether the turn was given.
+func (w *turn) ready() bool {
+	select {
+	case <-w.given:
+		return true
+	default:
 		return false
 	}
-	t.free--
-	return true
 }
 
-// give passes a turn on.
-func (t *turns) give() {
+// release passes the turn on, or leaves the queue. It does nothing for a nil or released turn.
+func (w *turn) release() {
+	if w == nil {
+		return
+	}
+	t := w.turns
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.next()
+	s := w.share
+	if s == nil {
+		return
+	}
+	if w.queued != nil {
+		t.dequeue(w)
+	} else {
+		s.held--
+		t.free++
+		t.dispatch()
+	}
+	if w.share = nil; s.held == 0 && s.inRing == nil {
+		delete(t.of, s.who)
+	}
 }
 
-// next is give with t.mu held.
-func (t *turns) next() {
-	for len(t.ring) > 0 {
-		q := t.ring[0]
-		t.ring[0] = nil
-		t.ring = t.ring[1:]
-		for len(q.waiting) > 0 {
-			w := q.waiting[0]
-			q.waiting[0] = nil
-			if q.waiting = q.waiting[1:]; !w.gone {
-				close(w.given)
-				if len(q.waiting) > 0 {
-					t.ring = append(t.ring, q)
-				} else {
-					delete(t.of, q.who)
-				}
-				return
-			}
-		}
-		delete(t.of, q.who)
+// The methods below need t.mu.
+
+func (t *turns) admits(s *share) bool { return s.held < min(2*t.free, t.most) }
+
+func (t *turns) give(w *turn) {
+	t.free--
+	w.share.held++
+	close(w.given)
+}
+
+func (t *turns) dequeue(w *turn) {
+	s := w.share
+	s.waiting.Remove(w.queued)
+	if w.queued = nil; s.waiting.Len() == 0 {
+		t.ring.Remove(s.inRing)
+		s.inRing = nil
 	}
-	t.free++
+}
+
+// dispatch gives free turns to the tasks that wait and may have more.
+func (t *turns) dispatch() {
+	for passed := 0; t.free > 0 && passed < t.ring.Len(); {
+		s := t.ring.Front().Value.(*share)
+		t.ring.MoveToBack(s.inRing)
+		if !t.admits(s) {
+			passed++
+			continue
+		}
+		w := s.waiting.Front().Value.(*turn)
+		t.dequeue(w)
+		t.give(w)
+		passed = 0
+	}
 }

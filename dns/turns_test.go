@@ -8,59 +8,56 @@ import (
 	"time"
 )
 
-// waits tells how many wait for a turn.
-func (t *turns) waits() (n int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, q := range t.ring {
-		n += len(q.waiting)
+// allFree fails unless every turn is free, and no task is remembered.
+func allFree(t *testing.T, tu *turns) {
+	t.Helper()
+	if tu.used() != 0 || tu.ring.Len() != 0 || len(tu.of) != 0 {
+		t.Errorf("left: %d in use, %d in the ring, %d known", tu.used(), tu.ring.Len(), len(tu.of))
 	}
-	return n
 }
 
 // TestTurns: of two tasks that wait each has every second turn, however many the one has
 // waiting, and who came first of one task is first.
 func TestTurns(t *testing.T) {
-	tu := newTurns(1)
+	tu := newTurns(1, 1)
 	a, b := new(asking), new(asking)
-	if err := tu.take(t.Context(), a); err != nil {
-		t.Fatal(err)
+	held := tu.claim(a)
+	a1, a2, a3, a4, b1, b2 := tu.claim(a), tu.claim(a), tu.claim(a), tu.claim(a), tu.claim(b), tu.claim(b)
+	want := []*turn{a1, b1, a2, b2, a3, a4}
+	for i, next := range want {
+		held.release()
+		held.release() // changes nothing
+		if !next.ready() || slices.ContainsFunc(want[i+1:], (*turn).ready) {
+			t.Fatalf("turn %d went to the wrong claim", i)
+		}
+		held = next
 	}
-	var mu sync.Mutex
-	var order []string
-	var wg sync.WaitGroup
-	for i, x := range []struct {
-		who  *asking
-		name string
-	}{{a, "a1"}, {a, "a2"}, {a, "a3"}, {a, "a4"}, {b, "b1"}, {b, "b2"}} {
-		wg.Go(func() {
-			if err := tu.take(t.Context(), x.who); err != nil {
-				t.Error(err)
-			}
-			mu.Lock()
-			order = append(order, x.name)
-			mu.Unlock()
-			tu.give()
-		})
-		for end := time.Now().Add(10 * time.Second); tu.waits() != i+1; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%s does not wait", x.name)
-			}
+	held.release()
+	allFree(t, tu)
+}
+
+// TestTurnsAreLeftForOthers: tasks that take all they can get leave some for the next.
+func TestTurnsAreLeftForOthers(t *testing.T) {
+	tu := newTurns(maxForwards, taskForwards)
+	var held []*turn
+	for i := range 8 {
+		who, before := new(asking), len(held)
+		for w := tu.try(who); w != nil; w = tu.try(who) {
+			held = append(held, w)
+		}
+		if got := len(held) - before; got == 0 || i == 0 && got != taskForwards {
+			t.Errorf("task %d got %d turns", i, got)
 		}
 	}
-	tu.give()
-	wg.Wait()
-	if want := []string{"a1", "b1", "a2", "b2", "a3", "a4"}; !slices.Equal(order, want) {
-		t.Errorf("turns: %v, want %v", order, want)
+	for _, w := range held {
+		w.release()
 	}
-	if tu.free != 1 || len(tu.ring) != 0 || len(tu.of) != 0 {
-		t.Errorf("left: %d free, %d in the ring, %d known", tu.free, len(tu.ring), len(tu.of))
-	}
+	allFree(t, tu)
 }
 
 // TestTurnsOfThoseWhoLeave are others': none is lost, none is there twice.
 func TestTurnsOfThoseWhoLeave(t *testing.T) {
-	tu := newTurns(2)
+	tu := newTurns(2, 2)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	at, most := 0, 0
@@ -70,7 +67,8 @@ func TestTurnsOfThoseWhoLeave(t *testing.T) {
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration((i*50+j)%7)*time.Millisecond)
 				defer cancel()
-				if tu.take(ctx, who) != nil {
+				w := tu.take(ctx, who)
+				if w == nil {
 					return
 				}
 				mu.Lock()
@@ -81,7 +79,7 @@ func TestTurnsOfThoseWhoLeave(t *testing.T) {
 				mu.Lock()
 				at--
 				mu.Unlock()
-				tu.give()
+				w.release()
 			})
 		}
 	}
@@ -89,7 +87,5 @@ func TestTurnsOfThoseWhoLeave(t *testing.T) {
 	if most > 2 {
 		t.Errorf("%d at once, want 2", most)
 	}
-	if tu.free != 2 || len(tu.ring) != 0 || len(tu.of) != 0 {
-		t.Errorf("left: %d free, %d in the ring, %d known", tu.free, len(tu.ring), len(tu.of))
-	}
+	allFree(t, tu)
 }
