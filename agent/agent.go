@@ -810,7 +810,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 				return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("%s responds, but isn't a manager of a cluster: %w", remote, handshake.Err))
 			}
 			if connect.CodeOf(err) == connect.CodeUnavailable {
-				return connect.NewError(connect.CodeUnavailable, fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open: %w", remote, port(remote), err))
+				return connect.NewError(connect.CodeUnavailable, fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open to this node: %w", remote, port(remote), err))
 			}
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
@@ -72,7 +73,7 @@ func (m *member) firewallFindings(ctx context.Context) []finding {
 		}
 		for _, r := range rules {
 			out = append(out, finding{"warn", fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port),
-				fmt.Sprintf("remove it with 'nft delete rule %s', and from your firewall's configuration", r)})
+				r.Advice(m.nodeAddrs(), r.Port == m.ident.Cluster.DataPathPort && m.encryption().On())})
 		}
 	}
 	if m.cfg.Blocked != nil {
@@ -81,7 +82,8 @@ func (m *member) firewallFindings(ctx context.Context) []finding {
 			out = append(out, finding{"warn", "can't read the host's firewall rules: " + err.Error(), ""})
 		}
 		for _, t := range texts {
-			out = append(out, finding{"warn", t, ""})
+			cause, advice, _ := strings.Cut(t, ingress.BeforeAdvice)
+			out = append(out, finding{"warn", cause, advice})
 		}
 	}
 	if out == nil {

@@ -190,7 +190,7 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 		}
 		open := strings.Join(slices.Sorted(maps.Keys(ports)), " and ")
 		out = append(out, finding{status, fmt.Sprintf("this node can't connect to %s of %s, whose agent runs: a firewall probably drops it%s", open, strings.Join(blocked, ", "), effect),
-			"open " + open + " in the firewalls of that node and of the network"})
+			"open " + open + " only to the nodes' addresses, in the firewalls of that node and of the network"})
 	}
 	names := strings.Join(down, ", ")
 	switch {
@@ -241,14 +241,14 @@ func gossipFindings(self string, silent []spec.Peer, replies []nodeReply, others
 	}
 	if len(blocked) > 0 {
 		out = append(out, finding{"warn", fmt.Sprintf("a firewall probably drops gossip between %s and %s, so they send each other no new connections if other nodes have replicas", self, strings.Join(blocked, ", ")),
-			fmt.Sprintf("open %s in both directions, in the firewalls of both nodes and of the network", ports)})
+			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", ports)})
 	}
 	if len(stopped) > 0 {
 		out = append(out, finding{"warn", "the agent doesn't run on " + strings.Join(stopped, ", ") + effect, startAgent})
 	}
 	if len(gone) > 0 {
 		out = append(out, finding{"warn", "no response from " + strings.Join(gone, ", ") + effect,
-			"check that the machine is up and its agent runs; if so, open the control port (2377/tcp) and " + ports + " between the nodes"})
+			"check that the machine is up and its agent runs; if so, open the control port (2377/tcp) and " + ports + " only between the nodes"})
 	}
 	return out
 }
@@ -274,7 +274,7 @@ func (m *member) doctorNodes(ctx context.Context, noLeader error, check checkFun
 	case len(fs) > 0:
 		report(check, "gossip", fs)
 	case !snap.Synced:
-		check("gossip", "warn", "no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp between the nodes", m.ident.GossipPort, m.ident.GossipPort))
+		check("gossip", "warn", "no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp only between the nodes", m.ident.GossipPort, m.ident.GossipPort))
 	case m.large():
 		check("gossip", "ok", fmt.Sprintf("large cluster: %d partners, %d endpoints", others, len(snap.Endpoints)), "")
 	default:

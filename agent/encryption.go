@@ -132,7 +132,7 @@ func (m *member) doctorEncryption(check checkFunc) {
 	}
 	slices.Sort(silent)
 	check("encryption", "error", fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
-		fmt.Sprintf("open UDP ports %d and %d in both directions, in the firewalls of the nodes and of the network", m.cfg.EncryptionPort, m.cfg.EncryptionPort+1))
+		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", m.cfg.EncryptionPort, m.cfg.EncryptionPort+1))
 }
 
 // observed wakes the reports when the node has other keys: nobody can send to it before the

@@ -382,7 +382,7 @@ func (m *member) doctorPaths(told []string, check checkFunc) {
 	}
 	for _, name := range told {
 		check("paths", "error", fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, m.ident.Name, m.ident.Addr),
-			fmt.Sprintf("open %s in both directions, in the firewalls of both nodes and of the network", m.pathPort()))
+			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", m.pathPort()))
 	}
 	for _, d := range dark {
 		check("paths", "error",

@@ -180,7 +180,7 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 	d := net.Dialer{Timeout: dialBackTimeout}
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the managers can't reach node %s at %s, which it advertises: %w: give another --advertise-addr, or open the port", n.Name, addr, err))
+		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the managers can't reach node %s at %s, which it advertises: %w: give another --advertise-addr, or open the port to the managers", n.Name, addr, err))
 	}
 	c.Close()
 	n.Created = time.Now().UnixMilli()

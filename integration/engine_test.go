@@ -209,8 +209,8 @@ func withEngine(t *testing.T) (site, *dockerEngine) {
 	})
 
 	// Docker has the host forward nothing that it doesn't know. This is what doctor says to do.
-	s.ok("node2", "iptables -I DOCKER-USER -i sho+ -j ACCEPT")
-	s.ok("node2", "iptables -I DOCKER-USER -o sho+ -j ACCEPT")
+	s.ok("node2", "iptables -A FORWARD -i sho+ -j ACCEPT")
+	s.ok("node2", "iptables -A FORWARD -o sho+ -m conntrack --ctstate DNAT,ESTABLISHED,RELATED -j ACCEPT")
 	return s, d
 }
 

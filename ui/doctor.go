@@ -34,7 +34,7 @@ var objectChecks = []string{"names", "rules"}
 // unreachable is the finding about a ready node that doesn't answer.
 var unreachable = &check{Name: "agent", Status: levelWarn,
 	Message: "the agent doesn't answer this manager, so logs, exec and doctor's findings are missing",
-	Hint:    "run 'shoal doctor' there, and open its control port (2377/tcp by default) to the managers"}
+	Hint:    "run 'shoal doctor' there, and open its control port (2377/tcp by default) only to the nodes"}
 
 // patient is a node that doctor examines.
 type patient struct {

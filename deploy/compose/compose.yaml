@@ -4,7 +4,7 @@
 #   docker compose exec node1 shoal node ls
 #   docker compose down -v
 #
-# Port 8080 that a service publishes in the cluster is 8081, 8082 and 8083 of this machine: one of each node.
+# Port 8080 that a service publishes in the cluster is 8081, 8082 and 8083 of 127.0.0.1: one of each node.
 version: "3.8"
 
 x-node: &node
@@ -32,14 +32,14 @@ services:
     hostname: node1
     environment: {SHOAL_INIT: "1"}
     networks: {nodes: {ipv4_address: 172.29.83.11}}
-    ports: ["8081:8080"]
+    ports: ["127.0.0.1:8081:8080"]
     volumes: ["token:/token", "node1:/var/lib/shoal"]
   node2:
     <<: *node
     hostname: node2
     environment: {SHOAL_JOIN: node1}
     networks: {nodes: {ipv4_address: 172.29.83.12}}
-    ports: ["8082:8080"]
+    ports: ["127.0.0.1:8082:8080"]
     volumes: ["token:/token", "node2:/var/lib/shoal"]
     depends_on: [node1]
   node3:
@@ -47,7 +47,7 @@ services:
     hostname: node3
     environment: {SHOAL_JOIN: node1}
     networks: {nodes: {ipv4_address: 172.29.83.13}}
-    ports: ["8083:8080"]
+    ports: ["127.0.0.1:8083:8080"]
     volumes: ["token:/token", "node3:/var/lib/shoal"]
     depends_on: [node1]
 

@@ -1,4 +1,5 @@
-# A Prometheus for one cluster: agents with --metrics-addr :9947.
+# A Prometheus for one cluster: agents with --metrics-addr ADDRESS:9947.
+# Metrics have no password: choose an address of a private network.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yml]

@@ -1,30 +1,28 @@
 package nft
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/google/nftables"
 
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/fwrule"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/reserved"
 )
 
-// vxlanPort is the default UDP port of the overlay, as nftables compares it.
-var vxlanPort = []byte{4789 >> 8, 4789 & 0xff}
-
 // Blocked tells of firewalls on the host that probably drop what published
 // ports, and tasks' way out, need: a packet passes only if every table lets it.
-// Each text names the table and a rule that would help. It is a guess: what
-// counts is a chain that ends in a refusal, and a table none of whose rules
-// names our devices.
+// It is a guess: what counts is a chain that ends in a refusal, and a table none
+// of whose rules names our devices. It also tells of bans that come too late to
+// apply to published ports.
+//
+// Each text names the table, and after [ingress.BeforeAdvice] what would help.
 //
 // It may be called at any time, from any goroutine.
 func (d *Dataplane) Blocked(ctx context.Context) ([]string, error) {
@@ -43,30 +41,24 @@ func blocked(ctx context.Context) ([]string, error) {
 	}
 	var out []string
 	for _, t := range tables {
-		names := func(b []byte) bool {
-			for _, c := range t.Chains {
-				if slices.ContainsFunc(c.Rules, func(r nft.KernelRule) bool { return bytes.Contains(r.Exprs, b) }) {
-					return true
-				}
-			}
-			return false
-		}
+		f := sync.OnceValue(func() *firewall { return nftFirewall(t) }) // tables for NAT can be huge
 		for _, name := range slices.Sorted(maps.Keys(t.Chains)) {
-			ch := t.Chains[name]
-			if ch.Type != reserved.Filter || !(ch.Policy == nft.VerdictDrop || refusesRest(ch)) {
-				continue
-			}
-			switch {
-			case ch.At() == reserved.Forward && in.forwards(t.Family) && !names([]byte(ingress.DevPrefix)):
-				out = append(out, forwardText(t, ch))
-			case ch.At() == reserved.Input && in.carries(t.Family) && !names(vxlanPort):
-				out = append(out, fmt.Sprintf("nftables table %s, chain %s drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one: accept 4789/udp (--data-path-port) there, and the control and gossip ports", t, ch.Name))
+			switch ch := t.Chains[name]; {
+			case ch.Type != reserved.Filter:
+			case ch.At() == reserved.Forward && in.forwards(t.Family):
+				out = append(out, f().forwardFaults(name)...)
+			case ch.At() == reserved.Input && in.carries(t.Family):
+				out = append(out, f().inputFaults(name)...)
 			}
 		}
 	}
-	out = append(out, legacyBlocked(ctx, "iptables", "ip_tables_names")...)
+	if f := readLegacy(ctx, "iptables", "ip_tables_names"); f != nil {
+		out = append(out, f.forwardFaults("FORWARD")...)
+	}
 	if in.forwards(nftables.TableFamilyIPv6) {
-		out = append(out, legacyBlocked(ctx, "ip6tables", "ip6_tables_names")...)
+		if f := readLegacy(ctx, "ip6tables", "ip6_tables_names"); f != nil {
+			out = append(out, f.forwardFaults("FORWARD")...)
+		}
 	}
 	return out, nil
 }
@@ -102,54 +94,103 @@ func foreignTables() ([]*nft.Table, use, error) {
 	}), u, err
 }
 
-func forwardText(t *nft.Table, ch *nft.KernelChain) string {
-	dev := ingress.DevPrefix
-	s := fmt.Sprintf("nftables table %s, chain %s forwards only what a rule accepts, and no rule accepts Shoal's interfaces, so published ports may not work, and tasks may not reach the outside: ", t, ch.Name)
-	switch {
-	case t.Name == "firewalld":
-		return s + "firewall-cmd --permanent --zone=trusted --add-interface=" + dev + "+ && firewall-cmd --reload"
-	case t.Name == "filter" && ch.Name == "FORWARD":
-		return s + iptablesHelp(map[bool]string{false: "iptables", true: "ip6tables"}[t.Family == nftables.TableFamilyIPv6])
-	}
-	n := t.String() + " " + ch.Name
-	return s + fmt.Sprintf("nft 'insert rule %s iifname \"%s*\" accept ; insert rule %s oifname \"%s*\" ct status dnat accept ; insert rule %s oifname \"%s*\" ct state established,related accept'", n, dev, n, dev, n, dev)
-}
-
-// iptablesHelp: with Docker, rules for DOCKER-USER outlive its restarts; FORWARD
-// is there always.
-func iptablesHelp(cmd string) string {
-	dev := ingress.DevPrefix
-	return fmt.Sprintf("%s -I FORWARD -i %s+ -j ACCEPT && %s -I FORWARD -o %s+ -j ACCEPT (with Docker: -I DOCKER-USER)", cmd, dev, cmd, dev)
-}
-
-// refusesRest tells whether a chain's last rule rejects whatever comes.
-func refusesRest(ch *nft.KernelChain) bool {
-	if len(ch.Rules) == 0 {
-		return false
-	}
-	last := ch.Rules[len(ch.Rules)-1].Expressions()
-	return slices.Contains(last, "reject") && !slices.ContainsFunc(last, func(n string) bool { return n != "reject" && n != "counter" && n != "log" })
-}
-
-// legacyBlocked looks at the old iptables or ip6tables, which nftables does not show. names is the
-// file with the names of its tables.
-func legacyBlocked(ctx context.Context, tool, names string) []string {
-	b, err := os.ReadFile("/proc/thread-self/net/" + names)
-	if err != nil || !slices.Contains(strings.Fields(string(b)), "filter") {
+// inputFaults reports a chain of the input hook that has no rule for VXLAN.
+func (f *firewall) inputFaults(chain string) []string {
+	if _, refuses := f.chains[chain].refusal(); !refuses || f.has(func(r foreignRule) bool { return r.vxlan }) {
 		return nil
 	}
-	cmd, err := exec.LookPath(tool + "-legacy")
-	if err != nil {
-		return nil
-	}
-	// -t filter -S: all chains of the table, as commands (iptables(8)).
-	rules, err := exec.CommandContext(ctx, cmd, "-w", "1", "-S").Output()
-	if err != nil || !legacyDrops(string(rules)) {
-		return nil
-	}
-	return []string{tool + " (legacy), chain FORWARD drops what no rule accepts, and no rule accepts Shoal's interfaces, so published ports may not work, and tasks may not reach the outside: " + iptablesHelp(tool+"-legacy")}
+	return []string{fmt.Sprintf("%s, chain %s drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one", f.name, chain) +
+		ingress.BeforeAdvice + "accept 4789/udp (--data-path-port), the control port and the gossip port there, only from the nodes' addresses"}
 }
 
-func legacyDrops(rules string) bool {
-	return strings.Contains(rules, "-P FORWARD DROP") && !strings.Contains(rules, " "+ingress.DevPrefix)
+// forwardFaults reports a chain of the forward hook that drops Shoal's packets, or accepts them too early.
+func (f *firewall) forwardFaults(chain string) []string {
+	c := f.chains[chain]
+	if c == nil {
+		return nil
+	}
+	at, refuses := c.refusal()
+	if !refuses || f.has(func(r foreignRule) bool { return r.ours && r.verdict != "drop" }) {
+		return f.lateBans(chain)
+	}
+	return []string{fmt.Sprintf("%s, chain %s forwards only what a rule accepts, and no rule accepts Shoal's interfaces, so published ports may not work, and tasks may not reach the outside", f.name, chain) +
+		ingress.BeforeAdvice + "accept Shoal's packets after your own rules with " + f.forwardAdvice(at)}
+}
+
+// What the host forwards for Shoal.
+var (
+	fromTasks = fwrule.Match{In: ingress.DevPrefix}
+	toTasks   = fwrule.Match{Out: ingress.DevPrefix, Invited: true}
+)
+
+// firewalldAdvice lets tasks reach the outside, after all other policies. firewalld accepts
+// translated connections by itself. Its zone "trusted" would open each port of the node to tasks.
+const firewalldAdvice = "'firewall-cmd --permanent --new-zone shoal" +
+	" && firewall-cmd --permanent --zone shoal --add-interface " + ingress.DevPrefix + "+" +
+	" && firewall-cmd --permanent --new-policy shoal-out" +
+	" && firewall-cmd --permanent --policy shoal-out --add-ingress-zone shoal" +
+	" && firewall-cmd --permanent --policy shoal-out --add-egress-zone ANY" +
+	" && firewall-cmd --permanent --policy shoal-out --set-priority 32767" +
+	" && firewall-cmd --permanent --policy shoal-out --set-target ACCEPT" +
+	" && firewall-cmd --reload'"
+
+func (f *firewall) isFirewalld() bool {
+	return strings.HasSuffix(f.name, " firewalld") || f.chains["FORWARD_ZONES"] != nil
+}
+
+// forwardAdvice returns the command that accepts Shoal's packets just before a chain refuses them,
+// and how to keep its effect. Docker, fail2ban and CrowdSec put their rules at the top of a chain,
+// so these stay in front, whenever they are added.
+func (f *firewall) forwardAdvice(at fwrule.Place) string {
+	if f.isFirewalld() {
+		return firewalldAdvice
+	}
+	for ufw, file := range map[string]string{"ufw": "after.rules", "ufw6": "after6.rules"} {
+		// ufw's own last rules are in chains behind this one. 'ufw deny' writes to the chain for input.
+		if after := f.chains[ufw+"-after-forward"]; after != nil && at.Tool != "" && f.chains[ufw+"-user-input"] != nil {
+			return fmt.Sprintf("'%s && %s', and add these rules to /etc/ufw/%s, after a new line \":%s-user-input - [0:0]\"",
+				after.end.Jump(toTasks, ufw+"-user-input"), after.end.Accept(fromTasks, toTasks), file, ufw)
+		}
+	}
+	return "'" + at.Accept(fromTasks, toTasks) + "', and add these rules to your firewall's configuration"
+}
+
+// lateBans reports the first rule that drops packets by their source, after one that has accepted
+// every client of published ports.
+func (f *firewall) lateBans(chain string) []string {
+	if f.isFirewalld() {
+		return nil // its zones have no order
+	}
+	var accepts *foreignRule
+	for _, r := range f.reached(chain) {
+		switch {
+		case accepts == nil && r.ours && r.out && !r.from && r.verdict == "accept" && !onlyReplies(r.text):
+			accepts = &r
+		case accepts != nil && r.verdict == "drop" && r.from && (r.ours || !r.out) && !r.dest:
+			return []string{fmt.Sprintf("%s, chain %s accepts Shoal's packets before the rule \"%s\" of chain %s, so clients that this rule bans can use published ports", f.name, accepts.before.Chain, r.text, r.before.Chain) +
+				ingress.BeforeAdvice + f.reorderAdvice(chain, accepts.before.Chain)}
+		}
+	}
+	return nil
+}
+
+// onlyReplies reports whether a rule is for existing connections only.
+func onlyReplies(rule string) bool {
+	rule = strings.ToLower(rule)
+	return strings.Contains(rule, "established") && !strings.Contains(rule, "dnat") && !strings.Contains(rule, "new")
+}
+
+// reorderAdvice says how to get the rules for Shoal's interfaces in chain early behind the bans of chain base.
+func (f *firewall) reorderAdvice(base, early string) string {
+	var remove []string
+	for _, r := range slices.Backward(f.chains[early].rules) { // later rules change their positions
+		if r.ours && r.verdict == "accept" {
+			remove = append(remove, r.before.Delete())
+		}
+	}
+	advice := "remove the early rules with '" + strings.Join(remove, " && ") + "'"
+	if _, refuses := f.chains[base].refusal(); refuses {
+		advice += "; 'shoal doctor' then shows the command that adds them after the bans"
+	}
+	return advice
 }

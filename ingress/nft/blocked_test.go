@@ -31,7 +31,28 @@ func TestBlocked(t *testing.T) {
 		}`, "firewall-cmd"},
 		{"own", `table inet mine {
 			chain pass { type filter hook forward priority 0 ; policy drop ; }
-		}`, `insert rule inet mine pass iifname "sho*" accept`},
+		}`, `'nft add rule inet mine pass iifname "sho*" accept && `},
+		{"a set's name is no interface", `table inet mine { set shop { type ipv4_addr ; }
+			chain pass { type filter hook forward priority 0 ; policy drop ; ip saddr @shop accept ; }
+		}`, "no rule accepts Shoal's interfaces"},
+		{"iptables can't change a table of both families", `table inet filter {
+			chain FORWARD { type filter hook forward priority 0 ; policy drop ; }
+		}`, "'nft add rule inet filter FORWARD "},
+		{"rules behind Docker's RETURN", `table ip filter {
+			chain DOCKER-USER { return ; iifname "sho*" accept ; oifname "sho*" accept ; }
+			chain FORWARD { type filter hook forward priority 0 ; policy drop ; jump DOCKER-USER ; }
+		}`, " -A FORWARD -i sho+ -j ACCEPT"},
+		{"ufw", `table ip filter {
+			chain ufw-user-input { }
+			chain ufw-after-forward { }
+			chain FORWARD { type filter hook forward priority 0 ; policy drop ; jump ufw-after-forward ; }
+		}`, " -A ufw-after-forward -o sho+ -m conntrack --ctstate DNAT,ESTABLISHED,RELATED -j ufw-user-input && "},
+		{"a ban after replies", `table inet mine {
+			chain pass { type filter hook forward priority 0 ; oifname "sho*" ct state established accept ; ip saddr 192.0.2.9 drop ; }
+		}`, ""},
+		{"Docker's own drops are no bans", `table ip filter {
+			chain FORWARD { type filter hook forward priority 0 ; policy drop ; oifname "sho*" accept ; ip saddr != 172.18.0.0/16 oifname "br-1" drop ; }
+		}`, ""},
 		{"ours", `table inet shoal-egress {
 			chain pass { type filter hook forward priority 0 ; policy drop ; }
 		}`, ""},
@@ -51,7 +72,7 @@ func TestBlocked(t *testing.T) {
 		{"Docker for IPv6", `table ip6 shoal-egress6 { }
 		table ip6 filter {
 			chain FORWARD { type filter hook forward priority 0 ; policy drop ; }
-		}`, "ip6tables -I FORWARD -i sho+"},
+		}`, " -A FORWARD -i sho+"},
 		{"IPv6 between nodes", `table inet shoal-members { set peers { type ipv6_addr ; } ; }
 		table ip filter {
 			chain INPUT { type filter hook input priority 0 ; policy drop ; }
@@ -87,10 +108,10 @@ func TestLegacyDrops(t *testing.T) {
 	for rules, want := range map[string]bool{
 		"-P INPUT ACCEPT\n-P FORWARD DROP\n":                     true,
 		"-P FORWARD ACCEPT\n":                                    false,
-		"-P FORWARD DROP\n-A DOCKER-USER -i sho+ -j ACCEPT\n":    false,
-		"-P FORWARD DROP\n-A DOCKER-USER -i docker0 -j ACCEPT\n": true,
+		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i sho+ -j ACCEPT\n":    false,
+		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i docker0 -j ACCEPT\n": true,
 	} {
-		if got := legacyDrops(rules); got != want {
+		if got := legacyFirewall("iptables", rules).forwardFaults("FORWARD") != nil; got != want {
 			t.Errorf("%q: %v", rules, got)
 		}
 	}

@@ -3,6 +3,7 @@ package nft
 import (
 	"context"
 	"encoding/binary"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/reserved"
 )
 
 // DropRules lists the host's nftables rules that drop or reject packets of one of the
@@ -38,17 +40,37 @@ func dropRules(ports []int) ([]ingress.DropRule, error) {
 		}
 		for _, ch := range t.Chains {
 			chosen := false // some senders were accepted before
-			for _, r := range ch.Rules {
+			for i, r := range ch.Rules {
 				x := parse(r)
 				chosen = chosen || x.accepts && x.selects
 				if x.drops && !x.selects && !chosen && slices.Contains(ports, x.port) {
-					out = append(out, ingress.DropRule{Table: t.String(), Chain: ch.Name, Handle: r.Handle, Port: x.port})
+					out = append(out, dropRule(t, ch.Name, i, x.port)...)
 				}
 			}
 		}
 	}
 	slices.SortFunc(out, func(a, b ingress.DropRule) int { return strings.Compare(a.String(), b.String()) })
 	return out, nil
+}
+
+var portProtocol = regexp.MustCompile(`\b(tcp|udp)\b`)
+
+// dropRule describes a chain's rule that drops a port. It returns nothing if the rule sees only
+// forwarded packets, which aren't the nodes' own.
+func dropRule(t *nft.Table, chain string, index, port int) []ingress.DropRule {
+	f, at := nftFirewall(t), map[string]bool{}
+	for name, ch := range t.Chains {
+		if ch.Hook >= 0 && slices.ContainsFunc(f.reached(name), func(r foreignRule) bool { return r.before.Chain == chain }) {
+			at[ch.At()] = true
+		}
+	}
+	if at[reserved.Forward] && len(at) == 1 {
+		return nil
+	}
+	r := f.chains[chain].rules[index]
+	return []ingress.DropRule{{Table: t.String(), Chain: chain, Handle: r.before.Handle, Port: port, Position: r.before.Position, Tool: r.before.Tool,
+		Protocol: portProtocol.FindString(r.text), FromPort: strings.Contains(r.text, "sport"),
+		Outgoing: (at[reserved.Output] || at[reserved.Postrouting]) && !at[reserved.Input] && !at[reserved.Prerouting]}}
 }
 
 // portRule is what a rule does, as far as guessing takes it.

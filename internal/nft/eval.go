@@ -13,6 +13,7 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/fwrule"
 	"github.com/shoalnet/shoal/internal/reserved"
 )
 
@@ -136,9 +137,10 @@ type Decision struct {
 	Rejected bool // as well, and the sender is told
 	Table    string
 	Chain    string
-	Handle   uint64 // of the rule that dropped it; 0: the chain's policy did
-	Rule     string // in the words of nft(8)
-	Why      string // if it is Shoal's rule: its reason
+	Handle   uint64       // of the rule that dropped it; 0: the chain's policy did
+	Rule     string       // in the words of nft(8)
+	Why      string       // if it is Shoal's rule: its reason
+	Before   fwrule.Place // where a rule would have to accept it
 	Changes  []Change
 	Accepts  *Change  // the rule that accepted it last, where the policy would drop it
 	Doubts   []string // rules that may drop it, which can't be told
@@ -246,6 +248,7 @@ func (e *evaluation) dropped(c *KernelChain, r *KernelRule, rejected bool) {
 	if r != nil {
 		e.d.Handle, e.d.Rule, e.d.Why = r.Handle, Text(e.table.Family, r.Exprs, e.named), r.Reason()
 	}
+	e.d.Before = e.table.before(c, e.d.Handle)
 }
 
 func (e *evaluation) changed(c *KernelChain, what string) {

@@ -32,7 +32,7 @@ func TestBroken(t *testing.T) {
 		{"the other end", "ip link set out1 down", "device out0 of host is down", "the other end"},
 		{"route", "ip route del 10.9.0.0/24", "host has no route to 10.9.0.2", "ip route"},
 		{"another program's table", "nft 'add table inet fw; add chain inet fw pass { type filter hook forward priority 0; policy drop; }'", "the host's firewall drops TCP 80 (table inet fw, chain pass)", "accept it in your firewall's configuration"},
-		{"another program's rule", "nft 'add table ip fw; add chain ip fw pass { type filter hook forward priority 0; }; add rule ip fw pass tcp dport 80 drop'", "the host's firewall drops TCP 80 (table ip fw, chain pass)", "nft delete rule ip fw pass handle"},
+		{"another program's rule", "nft 'add table ip fw; add chain ip fw pass { type filter hook forward priority 0; }; add rule ip fw pass tcp dport 80 drop'", "the host's firewall drops TCP 80 (table ip fw, chain pass)", "'nft insert rule ip fw pass handle 2 ip saddr 10.8.0.2 ip daddr 10.9.0.2 tcp dport 80 accept'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := nl.DoNew(func() error {

@@ -224,10 +224,8 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 		w.out.Reason = why
 	case ours:
 		w.out.Hint = "see 'shoal doctor' on this node"
-	case d.Handle == 0:
-		w.out.Hint = fmt.Sprintf("accept it in your firewall's configuration, before the policy of %s %s applies", d.Table, d.Chain)
 	default:
-		w.out.Hint = fmt.Sprintf("remove the rule with 'nft delete rule %s %s handle %d', and from your firewall's configuration", d.Table, d.Chain, d.Handle)
+		w.out.Hint = w.acceptHint(point, d, p)
 	}
 	return false, nil
 }

@@ -1,0 +1,182 @@
+package nft
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/fwrule"
+	"github.com/shoalnet/shoal/internal/nft"
+)
+
+// firewall is a table of another program, from nftables or from the legacy iptables.
+type firewall struct {
+	name   string // for people
+	chains map[string]*foreignChain
+}
+
+type foreignChain struct {
+	end   fwrule.Place
+	drops bool // by its policy
+	rules []foreignRule
+}
+
+type foreignRule struct {
+	before  fwrule.Place
+	text    string
+	vxlan   bool   // it names the default UDP port of the overlay
+	verdict string // accept, drop (also for reject), return, jump or goto; "": none
+	to      string // chain of a jump or goto
+	always  bool   // it matches every packet
+	// It matches by these: an interface of Shoal's egress links, any outgoing interface, an address.
+	ours, out, from, dest bool
+}
+
+// live returns the rules that packets can get to.
+func (c *foreignChain) live() []foreignRule {
+	if c == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(c.rules, func(r foreignRule) bool { return r.always && r.verdict != "" && r.verdict != "jump" }); i >= 0 {
+		return c.rules[:i+1]
+	}
+	return c.rules
+}
+
+// refusal returns the place just before the end of a chain that drops whatever no rule accepts.
+// It returns false for other chains.
+func (c *foreignChain) refusal() (fwrule.Place, bool) {
+	if rules := c.live(); len(rules) > 0 {
+		switch last := rules[len(rules)-1]; {
+		case last.always && last.verdict == "accept":
+			return fwrule.Place{}, false
+		case last.always && last.verdict == "drop":
+			return last.before, true
+		case last.always && last.verdict == "return":
+			return last.before, c.drops
+		}
+	}
+	return c.end, c.drops
+}
+
+// has reports whether a rule that packets can get to matches.
+func (f *firewall) has(match func(foreignRule) bool) bool {
+	for _, c := range f.chains {
+		if slices.ContainsFunc(c.live(), match) {
+			return true
+		}
+	}
+	return false
+}
+
+// reached returns the rules of a chain and of those that it leads to, in the order in which a packet meets them.
+func (f *firewall) reached(chain string) (out []foreignRule) {
+	seen := map[string]bool{}
+	var visit func(string)
+	visit = func(name string) {
+		if seen[name] {
+			return
+		}
+		seen[name] = true
+		for _, r := range f.chains[name].live() {
+			if out = append(out, r); r.to != "" {
+				visit(r.to)
+			}
+		}
+	}
+	visit(chain)
+	return out
+}
+
+var (
+	// The default UDP port of the overlay, as nftables compares it, and as iptables' matches like multiport have it.
+	vxlanPort        = []byte{4789 >> 8, 4789 & 0xff}
+	vxlanPortOfMatch = native.AppendUint16(nil, 4789)
+	// nftVerdict divides a rule into its matches and its verdict.
+	nftVerdict = regexp.MustCompile(`^(.*?) ?\b(?:(accept|drop|return|reject)(?: with .*)?|(jump|goto) (\S+))$`)
+	// nftIdle are the expressions that select no packets.
+	nftIdle = regexp.MustCompile(`counter|log|<comment>| `)
+)
+
+func nftFirewall(t *nft.Table) *firewall {
+	f := &firewall{name: "nftables table " + t.String(), chains: map[string]*foreignChain{}}
+	elems := func(set string) []nft.Elem {
+		es, _ := nft.Elems(t.Family, t.Name, set) // without them, the rule names nothing
+		return es
+	}
+	tool := t.Tool()
+	for name, ch := range t.Chains {
+		c := &foreignChain{end: fwrule.Place{Tool: tool, Table: t.String(), Chain: name}, drops: ch.Hook >= 0 && ch.Policy == nft.VerdictDrop}
+		for i, kr := range ch.Rules {
+			text := nft.Text(t.Family, kr.Exprs, elems)
+			has := func(s string) bool { return strings.Contains(text, s) }
+			r := foreignRule{before: c.end, text: text, ours: has(`"` + ingress.DevPrefix), out: has("oif"), from: has("saddr") || has("<set>"), dest: has("daddr")}
+			r.vxlan = has(" 4789") || bytes.Contains(kr.Exprs, vxlanPort) || bytes.Contains(kr.Exprs, vxlanPortOfMatch)
+			r.before.Handle, r.before.Position = kr.Handle, i+1
+			if m := nftVerdict.FindStringSubmatch(text); m != nil {
+				r.verdict, r.to, r.always = strings.Replace(m[2], "reject", "drop", 1)+m[3], m[4], nftIdle.ReplaceAllString(m[1], "") == ""
+			}
+			c.rules = append(c.rules, r)
+		}
+		f.chains[name] = c
+	}
+	return f
+}
+
+// readLegacy reads the table filter of the legacy iptables or ip6tables, which nftables doesn't
+// show. names is the file with the names of its tables. It returns nil if there is none.
+func readLegacy(ctx context.Context, tool, names string) *firewall {
+	b, err := os.ReadFile("/proc/thread-self/net/" + names)
+	if err != nil || !slices.Contains(strings.Fields(string(b)), "filter") {
+		return nil
+	}
+	cmd, err := exec.LookPath(tool + "-legacy")
+	if err != nil {
+		return nil
+	}
+	// -S: all chains of the table, as commands (iptables(8)).
+	rules, err := exec.CommandContext(ctx, cmd, "-w", "1", "-S").Output()
+	if err != nil {
+		return nil
+	}
+	return legacyFirewall(tool, string(rules))
+}
+
+var (
+	legacyComment = regexp.MustCompile(` -m comment --comment (?:"(?:[^"\\]|\\.)*"|\S+)`)
+	legacyVerdict = regexp.MustCompile(`^(.*?) -([jg]) (\S+)`)
+)
+
+// legacyFirewall reads the output of 'iptables -S', which declares all chains before their rules.
+func legacyFirewall(tool, listing string) *firewall {
+	f := &firewall{name: tool + " (legacy)", chains: map[string]*foreignChain{}}
+	for line := range strings.Lines(listing) {
+		words := strings.Fields(legacyComment.ReplaceAllString(line, ""))
+		if len(words) < 2 {
+			continue
+		}
+		name, text := words[1], " "+strings.Join(words[2:], " ")
+		c := f.chains[name]
+		if c == nil {
+			f.chains[name] = &foreignChain{end: fwrule.Place{Tool: tool + "-legacy", Table: "ip filter", Chain: name}, drops: text == " DROP"}
+			continue
+		}
+		has := func(s string) bool { return strings.Contains(text, s) }
+		r := foreignRule{before: c.end, text: text[1:], ours: has(" -i "+ingress.DevPrefix) || has(" -o "+ingress.DevPrefix),
+			out: has(" -o "), from: has(" -s ") || has(" --match-set "), dest: has(" -d ")}
+		r.before.Position = len(c.rules) + 1
+		if m := legacyVerdict.FindStringSubmatch(text); m != nil {
+			r.always, r.verdict = m[1] == "", map[string]string{"ACCEPT": "accept", "DROP": "drop", "REJECT": "drop", "RETURN": "return"}[m[3]]
+			if f.chains[m[3]] != nil {
+				r.verdict, r.to = map[string]string{"j": "jump", "g": "goto"}[m[2]], m[3]
+			}
+		}
+		c.rules = append(c.rules, r)
+	}
+	return f
+}

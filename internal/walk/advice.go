@@ -1,0 +1,28 @@
+package walk
+
+import (
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"github.com/shoalnet/shoal/internal/fwrule"
+	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/reserved"
+)
+
+// acceptHint says how to let a packet pass another program's firewall. The rule that drops it
+// stays, because it may be a list of bans, or the last rule of the firewall.
+func (w *walk) acceptHint(point string, d nft.Decision, p *nft.Packet) string {
+	if d.Handle == 0 && point == reserved.Forward && w.at.Netns == "" {
+		return "accept it in your firewall's configuration, after your own rules: 'shoal doctor' on this node shows the command"
+	}
+	m := fwrule.Match{From: []netip.Addr{p.Src().Addr()}, To: []netip.Addr{p.Dst().Addr()}, Protocol: strconv.Itoa(int(p.Proto())), Port: int(p.Dst().Port())}
+	if m.Port != 0 {
+		m.Protocol = strings.ToLower(protoName(p))
+	}
+	command := d.Before.Accept(m)
+	if w.at.Netns != "" {
+		command = "ip netns exec " + w.at.Netns + " " + command
+	}
+	return "if these packets should pass, accept only them with '" + command + "', and in your firewall's configuration"
+}
