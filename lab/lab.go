@@ -185,6 +185,8 @@ func (l *Lab) save() error {
 	return durable.WriteFile(filepath.Join(l.Dir, "lab.json"), append(b, '\n'))
 }
 
+var errNeedsRoot = errors.New("a lab needs root, for network namespaces: run it as root, or with sudo")
+
 // Open finds a lab by its name ("" is the default one).
 func Open(name string) (*Lab, error) {
 	if name == "" {
@@ -196,6 +198,9 @@ func Open(name string) (*Lab, error) {
 	b, err := os.ReadFile(filepath.Join(dirOf(name), "lab.json"))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("lab %s is not up: run 'shoal lab up%s'", name, nameFlag(name))
+	}
+	if errors.Is(err, os.ErrPermission) {
+		return nil, errNeedsRoot
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lab %s: %w", name, err)
@@ -240,7 +245,7 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	case o.IP != IPv4 && o.MTU < minMTU6:
 		return nil, fmt.Errorf("MTU %d is too small for IPv6: use %d to %d bytes", o.MTU, minMTU6, maxMTU)
 	case os.Geteuid() != 0:
-		return nil, errors.New("a lab needs root, for network namespaces: run it as root")
+		return nil, errNeedsRoot
 	case !nameRE.MatchString(o.Name):
 		return nil, badName(o.Name)
 	case o.MTU < minMTU || o.MTU > maxMTU:

@@ -48,7 +48,11 @@ func (c *cli) labUp(name *string) *cobra.Command {
 				if *name != "" {
 					flag = " --name " + *name
 				}
-				fmt.Fprintf(c.out, "%d nodes are up. Try:\n\n    %s lab exec%s node1 -- shoal node ls\n    %s lab down%s\n", len(l.Nodes()), program(), flag, program(), flag)
+				fmt.Fprintf(c.out, "%d nodes are up. Try:\n\n    %s lab exec%s node1 -- shoal node ls\n", len(l.Nodes()), program(), flag)
+				if !o.NoInit {
+					fmt.Fprintf(c.out, "    %s    # the page, for this machine's browser\n", pageCommand(l.Nodes()[0]))
+				}
+				fmt.Fprintf(c.out, "    %s lab down%s\n", program(), flag)
 			}
 			return nil
 		}}
@@ -68,6 +72,9 @@ func (c *cli) labUp(name *string) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions([]string{"debug", "info", "warn", "error"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
+
+// pageCommand returns the command that serves a lab node's page outside of the node's namespace.
+func pageCommand(n lab.Node) string { return program() + " --socket " + n.Socket + " ui" }
 
 // program is how this binary was called, for commands to copy.
 func program() string {
@@ -117,6 +124,11 @@ uses that node's agent. Standard input, output and the exit status are passed th
 			l, err := lab.Open(*name)
 			if err != nil {
 				return err
+			}
+			for _, n := range l.Nodes() {
+				if n.Name == args[0] && len(args) > 2 && filepath.Base(args[1]) == "shoal" && args[2] == "ui" {
+					fmt.Fprintf(c.err, "shoal: only programs on %s can open this link; for this machine's browser, run '%s'\n", n.Name, pageCommand(n))
+				}
 			}
 			code, err := l.Exec(cmd.Context(), args[0], args[1:], c.in, c.out, c.err)
 			if err != nil {
