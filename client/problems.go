@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,8 +34,8 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 			continue
 		}
 		if t := stuck(of[s.Id]); t != nil {
-			p := ServiceProblem{s, t, oneLine(t.GetStatus().GetMessage()), serviceHint(s.GetSpec().GetName(), t)}
-			if cause, choices, ok := WaitsForData(p.Reason); ok {
+			p := ServiceProblem{s, t, oneLine(Reason(t)), serviceHint(s.GetSpec().GetName(), t)}
+			if cause, choices, ok := Unplaced(t); ok {
 				p.Reason, p.Hint = cause, choices
 			}
 			out = append(out, p)
@@ -44,6 +45,37 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 		return cmp.Compare(a.Service.GetSpec().GetName(), b.Service.GetSpec().GetName())
 	})
 	return out
+}
+
+// Unplaced returns why the managers find no node for a task, and what its user can do. It returns
+// false for other tasks, and if the managers name no choices.
+func Unplaced(t *shoalv1.Task) (cause, choices string, ok bool) {
+	if t.GetStatus().GetState() != spec.TaskPending.String() {
+		return "", "", false
+	}
+	return strings.Cut(oneLine(t.GetStatus().GetMessage()), spec.BeforeChoices)
+}
+
+// lostNode finds the node in the managers' message about a lost task.
+var lostNode = regexp.MustCompile(`^node (\S+) is down$`)
+
+// lostWith returns the name of the node that went down with a task; "" for other tasks.
+func lostWith(t *shoalv1.Task) string {
+	if t.GetStatus().GetState() != spec.TaskLost.String() {
+		return ""
+	}
+	if m := lostNode.FindStringSubmatch(t.GetStatus().GetMessage()); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// Reason returns a task's message for people. That of a lost task stays true when its node is back.
+func Reason(t *shoalv1.Task) string {
+	if node := lostWith(t); node != "" {
+		return node + " went down"
+	}
+	return t.GetStatus().GetMessage()
 }
 
 // ServicesOf returns the ID of a replica's service, or the IDs of the services of which an
@@ -66,7 +98,7 @@ func Short(s *shoalv1.Service) bool {
 	return int(s.Running) < Desired(s) && !(spec.ServiceSpec{Mode: s.GetSpec().GetMode()}).Job()
 }
 
-// stuck returns the newest task that says why a replica is missing: one that waits for its data, one that failed,
+// stuck returns the newest task that says why a replica is missing: one that has no node, one that failed,
 // or else one that waits.
 func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 	var failed, waits *shoalv1.Task
@@ -75,8 +107,8 @@ func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 		if t.Desired != spec.DesiredRunning || st.GetMessage() == "" {
 			continue
 		}
-		switch {
-		case strings.HasPrefix(st.GetMessage(), spec.WaitsForData):
+		switch _, _, unplaced := Unplaced(t); {
+		case unplaced || strings.HasPrefix(st.GetMessage(), spec.WaitsForData):
 			return t
 		case Ended(t):
 			if failed == nil || t.CreatedMs > failed.CreatedMs {
@@ -99,6 +131,8 @@ func serviceHint(service string, t *shoalv1.Task) string {
 	switch {
 	case t.GetSpec().GetOwner() != nil:
 		return fmt.Sprintf("check container %s with the program that runs it; 'shoal svc ps %s' shows its node", t.Name, service)
+	case lostWith(t) != "":
+		return fmt.Sprintf("start %s, if it is still down; 'shoal svc ps %s' has the details", lostWith(t), service)
 	case t.NotBeforeMs > t.GetStatus().GetAtMs(): // it failed, and is restarted after a pause
 	case t.GetStatus().GetState() == spec.TaskPending.String():
 		return fmt.Sprintf("add a node that fits, or change the service with 'shoal svc update'; 'shoal svc ps %s' has the details", service)

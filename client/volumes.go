@@ -243,7 +243,7 @@ func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
 
 // Note returns what a task's node says of it, and what the managers say of its volumes.
 func Note(t *shoalv1.Task) string {
-	message := t.GetStatus().GetMessage()
+	message := Reason(t)
 	if message != "" && t.VolumeNote != "" {
 		message += "; "
 	}

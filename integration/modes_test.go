@@ -87,7 +87,7 @@ func TestModes(t *testing.T) {
 	s.ok("node1", "shoal svc create -d --name few --replicas 4 --replicas-max-per-node 1 --network app -- sleep 10000")
 	s.eventually(slow(20*time.Second), func() error {
 		r := s.ok("node1", "shoal svc ps few --no-trunc")
-		if len(s.running("few")) != 3 || !strings.Contains(r, "with the maximum of replicas") {
+		if len(s.running("few")) != 3 || !strings.Contains(r, "have the maximum of replicas") {
 			return fmt.Errorf("%s", r)
 		}
 		return nil
@@ -95,7 +95,7 @@ func TestModes(t *testing.T) {
 	s.ok("node1", "shoal svc create -d --name much --reserve-cpu 4000 -- sleep 10000")
 	s.ok("node1", "shoal svc create -d --name other --constraint node.platform.os!=linux -- sleep 10000")
 	s.ok("node1", "shoal svc create -q --name same --constraint node.platform.os==linux --reserve-memory 16m -- sleep 10000")
-	for name, why := range map[string]string{"much": "3 without enough free CPU or memory", "other": "no node matches constraint node.platform.os!=linux"} {
+	for name, why := range map[string]string{"much": "node1, node2, node3 have too little unreserved", "other": "no node matches constraint node.platform.os!=linux"} {
 		s.eventually(slow(20*time.Second), func() error {
 			if got := s.ok("node1", "shoal svc ps --no-trunc %s", name); !strings.Contains(got, why) {
 				return fmt.Errorf("%s", got)

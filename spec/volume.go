@@ -34,7 +34,7 @@ const (
 	WaitsForMove = "waits for the move of volume"
 )
 
-// BeforeChoices stands between the cause and the user's choices in a message that begins with WaitsForData.
+// BeforeChoices stands between the cause and the user's choices in the message of a replica that has no node.
 const BeforeChoices = "; you can "
 
 // VolumeUse is a named volume that a task mounts, and whose files are on the task's node.

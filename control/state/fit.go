@@ -16,6 +16,8 @@ type rule struct {
 	// lapses: a node may stop to meet it without harm to what runs there. It is only
 	// for the planner to know, which then has nothing to propose.
 	lapses bool
+	// mend is set if the rule is about something that a node has: what to do if no node has it.
+	mend string
 }
 
 // taskRules are those of tasks with these constraints on these networks, of an image
@@ -33,11 +35,11 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 		out = append(out, secret)
 	}
 	if level > 0 {
-		out = append(out, rule{name: fmt.Sprintf("a shoal of feature level %d or newer on the node", level), fits: func(n spec.Node) bool { return n.Level >= level }})
+		out = append(out, rule{name: fmt.Sprintf("a shoal of feature level %d or newer", level), mend: "upgrade shoal on a node", fits: func(n spec.Node) bool { return n.Level >= level }})
 	}
 	if image != "" {
 		// A containerd that is gone for a while leaves its containers running.
-		out = append(out, rule{name: containerRule, fits: func(n spec.Node) bool { return n.Containers }, lapses: true})
+		out = append(out, rule{name: containerRule, mend: "install containerd and runc on a node", fits: func(n spec.Node) bool { return n.Containers }, lapses: true})
 	}
 	for _, c := range constraints {
 		if pc, err := spec.ParseConstraint(c); err == nil { // validated when the service was made
@@ -59,7 +61,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 func (s *State) rulesOf(v *service) []rule {
 	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, v.Spec.Task.Image, s.specLevel(v.Spec))
 	if ps := v.Spec.Platforms; len(ps) > 0 {
-		rules = append(rules, rule{name: "platform " + strings.Join(ps, " or "), fits: func(n spec.Node) bool { return spec.OnPlatform(ps, n.Platform) }})
+		rules = append(rules, rule{name: "platform " + strings.Join(ps, " or "), mend: "add such a node, or use an image for the nodes' platform", fits: func(n spec.Node) bool { return spec.OnPlatform(ps, n.Platform) }})
 	}
 	return rules
 }

@@ -259,7 +259,7 @@ func TestMaxPerNode(t *testing.T) {
 	for _, x := range c.s.Tasks(TaskFilter{Service: web.ID}) {
 		if x.Node == "" {
 			pending++
-			if !strings.Contains(x.Status.Message, "2 nodes: 2 with the maximum of replicas") {
+			if !strings.Contains(x.Status.Message, "n1, n2 have the maximum of replicas") {
 				t.Error(x.Status.Message)
 			}
 		}
@@ -308,7 +308,7 @@ func TestReservations(t *testing.T) {
 			why = x.Status.Message
 		}
 	}
-	if why != "2 nodes: 2 without enough free CPU or memory" {
+	if !strings.HasPrefix(why, "no node fits: n1, n2 have too little unreserved memory (400MiB asked, at most 224MiB free);") {
 		t.Errorf("%q\n%s", why, c.dump())
 	}
 	c.scale("web", 4)

@@ -2,8 +2,8 @@ package state
 
 import (
 	"fmt"
+	"math"
 	"slices"
-	"strings"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -279,6 +279,12 @@ func (p *planner) short(sv *servicePlan, i int) bool {
 	if need == (reservation{}) {
 		return false
 	}
+	free := p.free(sv, i)
+	return need.nanoCPUs > free.nanoCPUs || need.memory > free.memory
+}
+
+// free returns what a node has not promised to tasks. It is negative if the node has become smaller.
+func (p *planner) free(sv *servicePlan, i int) reservation {
 	if p.reserved == nil {
 		p.reserved = make([]reservation, len(p.nodes))
 		for j, n := range p.nodes {
@@ -295,8 +301,14 @@ func (p *planner) short(sv *servicePlan, i int) bool {
 		r.nanoCPUs -= held.nanoCPUs
 		r.memory -= held.memory
 	}
-	// In this order, as a sum may be more than there are numbers for.
-	return n.NanoCPUs > 0 && need.nanoCPUs > n.NanoCPUs-r.nanoCPUs || n.Memory > 0 && need.memory > n.Memory-r.memory
+	free := reservation{math.MaxInt64, math.MaxInt64}
+	if n.NanoCPUs > 0 {
+		free.nanoCPUs = n.NanoCPUs - r.nanoCPUs
+	}
+	if n.Memory > 0 {
+		free.memory = n.Memory - r.memory
+	}
+	return free
 }
 
 // portTaken names who has a port, on the node of an index, that a task of the
@@ -322,75 +334,4 @@ func (p *planner) standalone(nets []spec.NetworkAttachment, ports []spec.Port, t
 	sv := &servicePlan{rules: p.s.taskRules(nil, nets, t.Image, max(level, p.s.blobLevel(t))), ports: ports, home: anywhere}
 	p.match(sv)
 	return sv
-}
-
-// What is said of nodes at --replicas-max-per-node, and without what --reserve-cpu and
-// --reserve-memory want.
-const (
-	fullNode  = "with the maximum of replicas"
-	shortNode = "without enough free CPU or memory"
-)
-
-// nowhere tells why no node fits.
-func (p *planner) nowhere(sv *servicePlan) string {
-	if len(p.nodes) == 0 {
-		return "the cluster has no nodes"
-	}
-	if sv != nil && sv.unmet != "" {
-		if sv.unmet == containerRule {
-			return fmt.Sprintf("no node runs containers: none of the %d nodes has a container runtime: install containerd and runc on some", len(p.nodes))
-		}
-		if strings.HasPrefix(sv.unmet, encryptionRulePrefix) {
-			return p.unencrypted(sv.unmet)
-		}
-		if len(sv.rules) == 1 {
-			return "no node matches constraint " + sv.unmet
-		}
-		var names []string
-		for _, r := range sv.rules {
-			names = append(names, r.name)
-		}
-		return "no node matches all constraints: " + strings.Join(names, ", ")
-	}
-	match, counts := 0, map[string]int{}
-	for i, n := range p.nodes {
-		if sv != nil && sv.fits != nil && !sv.fits[i] || p.elsewhere(sv, i) {
-			continue
-		}
-		match++
-		switch {
-		case n.Status == spec.NodeDown:
-			counts["down"]++
-		case n.Status != spec.NodeReady:
-			counts["not heard of yet"]++
-		case n.Availability == spec.AvailabilityDrain:
-			counts["drained"]++
-		case n.Availability == spec.AvailabilityActive && p.portTaken(sv, i) == "" && p.enough(sv, i):
-			counts[fullNode]++
-		case n.Availability == spec.AvailabilityActive && p.portTaken(sv, i) == "" && p.short(sv, i):
-			counts[shortNode]++
-		case n.Availability == spec.AvailabilityActive:
-			counts["with its published port taken"]++
-		default:
-			counts["paused"]++
-		}
-	}
-	var parts []string
-	for _, k := range []string{"down", "not heard of yet", "drained", "paused", "with its published port taken", fullNode, shortNode} {
-		if counts[k] > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", counts[k], k))
-		}
-	}
-	what := "nodes"
-	if match == 1 {
-		what = "node"
-	}
-	if match < len(p.nodes) {
-		what += " that match"
-		if match == 1 {
-			what += "es"
-		}
-		what += " the constraints"
-	}
-	return fmt.Sprintf("%d %s: %s", match, what, strings.Join(parts, ", "))
 }

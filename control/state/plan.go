@@ -99,6 +99,7 @@ type servicePlan struct {
 	counts  []int       // by node: tasks that will stay; made when first needed
 	fails   []int       // by node: recent failures
 	unmet   string      // a rule that no node meets
+	noMatch string      // what is said if there is such a rule; made when first needed
 	ready   bool        // counts and fails are made
 	started int         // slots on their way to the current template
 	up      updater

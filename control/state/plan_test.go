@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -144,7 +145,7 @@ func TestRevival(t *testing.T) {
 		first := c.live(web.ID)
 		c.down(n2)
 		c.settle()
-		if ts := c.s.Tasks(TaskFilter{Service: web.ID}); len(ts) != 2 || ts[0].Status.State != spec.TaskPending || ts[0].Status.Message != "1 node that matches the constraints: 1 down" {
+		if ts := c.s.Tasks(TaskFilter{Service: web.ID}); len(ts) != 2 || ts[0].Status.State != spec.TaskPending || !strings.HasPrefix(ts[0].Status.Message, "no node fits: n2 is down; no other node matches") {
 			t.Fatal(c.dump())
 		}
 		n2.up = true
@@ -420,7 +421,7 @@ func TestDrain(t *testing.T) {
 	c.avail(ns[2], spec.AvailabilityDrain)
 	c.settle()
 	c.wantSpread(web.ID, map[string]int{})
-	if ts := c.s.Tasks(TaskFilter{Service: web.ID}); len(ts) != 6 || ts[0].Status.Message != "3 nodes: 3 drained" {
+	if ts := c.s.Tasks(TaskFilter{Service: web.ID}); len(ts) != 6 || ts[0].Status.Message != "no node fits: n1, n2, n3 are drained; you can run 'shoal node update --availability active NODE'" {
 		t.Fatal(c.dump())
 	}
 	c.avail(ns[0], spec.AvailabilityActive)
@@ -443,7 +444,8 @@ func TestPendingMessages(t *testing.T) {
 		if ts[0].Status.State != spec.TaskPending {
 			return ts[0].Status.State.String()
 		}
-		return ts[0].Status.Message
+		cause, _, _ := strings.Cut(ts[0].Status.Message, spec.BeforeChoices)
+		return cause
 	}
 	check := func(want string, constraints ...string) {
 		t.Helper()
@@ -460,17 +462,17 @@ func TestPendingMessages(t *testing.T) {
 	c.avail(ns[1], spec.AvailabilityPause)
 	c.avail(ns[2], spec.AvailabilityPause)
 	check("running")
-	check("1 node that matches the constraints: 1 paused", "node.name==n2")
-	check("3 nodes that match the constraints: 1 down, 2 paused", "node.name!=n4")
+	check("no node fits: n2 is paused; no other node matches constraint node.name==n2", "node.name==n2")
+	check("no node fits: n1 is down; n2, n3 are paused; no other node matches constraint node.name!=n4", "node.name!=n4")
 	c.status(ns[3], spec.NodeUnknown)
-	check("4 nodes: 1 down, 1 not heard of yet, 2 paused")
+	check("no node fits: n1 is down; n4 has not reported yet; n2, n3 are paused")
 	// Each of them starts when its node is there.
 	c.status(ns[3], spec.NodeReady)
 	c.avail(ns[1], spec.AvailabilityActive)
 	c.settle()
 	for _, x := range c.s.Tasks(TaskFilter{}) {
-		if x.Status.State == spec.TaskPending && x.Status.Message != "no node matches constraint node.name==x" &&
-			x.Status.Message != "no node matches all constraints: node.name==n1, node.role==worker" {
+		if x.Status.State == spec.TaskPending && !strings.HasPrefix(x.Status.Message, "no node matches constraint node.name==x;") &&
+			!strings.HasPrefix(x.Status.Message, "no node matches all constraints: node.name==n1, node.role==worker;") {
 			t.Error(x.Name, x.Status)
 		}
 	}

@@ -300,7 +300,7 @@ func (p *planner) refusal(sv *servicePlan, n *node) string {
 	case p.enough(sv, i):
 		return "has the maximum of replicas"
 	case p.short(sv, i):
-		return "has too little free CPU or memory"
+		return "has " + p.shortage(sv, i)
 	}
 	if why := unavailable(n); why != "" {
 		return why
