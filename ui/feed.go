@@ -34,6 +34,7 @@ type feed struct {
 	*board
 	c      *client.Client
 	doctor *examiner
+	output lastLines
 
 	changedMu sync.Mutex
 	changed   map[key]bool // services by name
@@ -68,6 +69,9 @@ func (f *feed) run(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { f.listen(ctx) })
 	wg.Go(func() { f.doctor.run(ctx) })
+	wg.Go(func() {
+		f.output.run(ctx, f.c, func(service string) { f.note(&shoalv1.Event{Type: "service", Name: service}) })
+	})
 	for wait := time.Duration(0); sleep.For(ctx, wait); {
 		if err := f.read(ctx); err != nil {
 			if f.managers.Since == 0 {
@@ -273,22 +277,27 @@ func (f *feed) replace(oldNames, oldTasks []string, services []*shoalv1.Service,
 		f.services[s.GetSpec().GetName()] = s.Id
 		row := toService(s)
 		if p := serviceProblem(s, of[s.Id], f.nodeNames, time.Now()); p != nil {
+			p.Output = f.output.of(s, p.ended)
 			f.problems[s.Id], row.Problem = *p, p
-		} else if problems := f.volumes[s.GetSpec().GetName()]; len(problems) > 0 {
-			row.Problem = &problems[0]
+		} else {
+			f.output.forget(s.Id)
+			if problems := f.volumes[s.GetSpec().GetName()]; len(problems) > 0 {
+				row.Problem = &problems[0]
+			}
 		}
 		f.put(key{kindService, s.Id}, row)
-		f.replaceTasks(s.Id, slices.Collect(maps.Keys(f.tasksOf[s.Id])), toTasks(of[s.Id], int(s.Running) < row.Want))
+		f.replaceTasks(s.Id, slices.Collect(maps.Keys(f.tasksOf[s.Id])), toTasks(of[s.Id], f.nodeNames, int(s.Running) < row.Want))
 	}
 	for id := range gone {
 		f.put(key{kindService, id}, nil)
 		f.replaceTasks(id, slices.Collect(maps.Keys(f.tasksOf[id])), nil)
 		delete(f.tasksOf, id)
 		delete(f.problems, id)
+		f.output.forget(id)
 	}
 	own := map[string]taskRow{}
 	for _, t := range of[""] {
-		maps.Copy(own, toTasks([]*shoalv1.Task{t}, true))
+		maps.Copy(own, toTasks([]*shoalv1.Task{t}, f.nodeNames, true))
 	}
 	f.replaceTasks("", oldTasks, own)
 }

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
@@ -34,10 +35,7 @@ type batch struct {
 	lines []logLine
 }
 
-func (b *batch) add(t *shoalv1.Task, l logLine) {
-	if t != nil {
-		l.Task = shortName(t)
-	}
+func (b *batch) add(l logLine) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lines = append(b.lines, l); len(b.lines) > batchLines {
@@ -52,6 +50,25 @@ func (b *batch) take() (lines []logLine) {
 	return lines
 }
 
+// replicaNamer returns a function that names tasks, for one caller at a time. It reads the nodes'
+// names when it first meets a node.
+func (s *Server) replicaNamer(ctx context.Context) func(*shoalv1.Task) string {
+	nodes := client.Names{}
+	return func(t *shoalv1.Task) string {
+		if t == nil {
+			return ""
+		}
+		if _, met := nodes[t.Node]; !met && strings.HasSuffix(shortName(t), "."+t.Node) {
+			nodes[t.Node] = ""
+			ctx, cancel := context.WithTimeout(ctx, leaderWait)
+			defer cancel()
+			_, names, _ := s.cfg.Client.Nodes(ctx) // without them, the ID has to do
+			maps.Copy(nodes, names)
+		}
+		return replicaName(t, nodes)
+	}
+}
+
 // logs streams the output of all replicas of a service.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error {
 	svc, err := s.serviceByID(r.Context(), r.PathValue("id"))
@@ -64,10 +81,13 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error 
 	defer func() { cancel(); <-over }()
 	go func() {
 		defer close(over)
-		note := func(t *shoalv1.Task, text string) { pending.add(t, logLine{Note: true, Text: text}) }
+		name := s.replicaNamer(ctx)
+		note := func(t *shoalv1.Task, text string) {
+			pending.add(logLine{Task: name(t), At: time.Now().UnixMilli(), Note: true, Text: text})
+		}
 		line := func(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 			text := strings.TrimRight(string(m.Line[:min(len(m.Line), maxLine)]), "\r\n")
-			pending.add(t, logLine{At: m.AtNs / 1e6, Stderr: m.Stderr, Text: text})
+			pending.add(logLine{Task: name(t), At: m.AtNs / 1e6, Stderr: m.Stderr, Text: text})
 		}
 		options := client.LogOptions{Follow: true, Tail: tailLines}
 		if err := s.cfg.Client.ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), options, client.LogSink{Line: line, Note: note}); err != nil {

@@ -24,7 +24,8 @@ var aboutOthers = []string{"managers", "gossip", "clock", "paths"}
 // nodeProblems returns one problem for each fault of the nodes, however many nodes notice it.
 func nodeProblems(nodes []*shoalv1.NodeInfo, found []finding) []problem {
 	paths, found := pathProblems(nodes, slices.Clone(found))
-	return slices.Concat(downProblems(nodes), paths, doctorProblems(withoutEffects(nodes, found)))
+	mtu, found := mtuProblems(found)
+	return slices.Concat(downProblems(nodes), paths, mtu, doctorProblems(withoutEffects(nodes, withoutMirrored(found))))
 }
 
 // maxDown is how many nodes that are down have a problem each. More share one.
@@ -123,7 +124,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, re
 		blamed[name] = true
 		p := problem{Level: levelError, Nodes: []string{name}, rank: rankPath, Title: "The overlay network (VXLAN) to " + name + " is blocked",
 			Text: fmt.Sprintf("Traffic between its tasks and those on %s is lost.", spec.Few(broken[name])),
-			Hint: "open " + port + "/udp in both directions, in the firewalls of the nodes and of the network"}
+			Hint: "open " + port + "/udp only between the nodes, in both directions, in the firewalls of the nodes and of the network"}
 		if others := broken[name]; len(others) == 1 && rules[name] == nil {
 			p.Title, p.Text = "The overlay network (VXLAN) between "+name+" and "+others[0]+" is blocked", "Traffic between their tasks is lost."
 			p.Nodes = append(p.Nodes, others[0])
@@ -178,6 +179,26 @@ func withoutEffects(nodes []*shoalv1.NodeInfo, found []finding) []finding {
 	})
 }
 
+var silentTunnels = regexp.MustCompile(`^no answer by WireGuard from (.+?), so `)
+
+// withoutMirrored drops a node's finding about WireGuard to one other node, if that node has the same
+// finding about it. What remains is the finding of the node with the most broken tunnels.
+func withoutMirrored(found []finding) []finding {
+	silent := map[string][]string{}
+	for _, f := range found {
+		if m := silentTunnels.FindStringSubmatch(f.Message); m != nil {
+			silent[f.node] = strings.Split(m[1], ", ")
+		}
+	}
+	return slices.DeleteFunc(found, func(f finding) bool {
+		if len(silent[f.node]) != 1 || !silentTunnels.MatchString(f.Message) {
+			return false
+		}
+		other := silent[f.node][0]
+		return slices.Contains(silent[other], f.node) && (len(silent[other]) > 1 || other < f.node)
+	})
+}
+
 // nodeAndAddr is how doctor names other nodes.
 var nodeAndAddr = regexp.MustCompile(`(\S+) \([0-9a-f.:]+\)`)
 
@@ -191,7 +212,14 @@ func namedIn(message string) (names []string) {
 // doctorProblems joins the findings that several nodes have.
 func doctorProblems(found []finding) []problem {
 	alike := map[[4]string][]finding{}
+	firewalls := map[[2]string]bool{} // node and port
 	for _, f := range found {
+		if at := [2]string{f.node, portIn(blockedPort, f.Message)}; f.Name == "firewall" && at[1] != "" {
+			if firewalls[at] {
+				continue // doctor has a finding for each sender
+			}
+			firewalls[at] = true
+		}
 		k := [4]string{f.Name, f.Status, f.Hint, f.Message}
 		if slices.Contains(aboutOthers, f.Name) {
 			k[3] = ""
@@ -202,7 +230,7 @@ func doctorProblems(found []finding) []problem {
 	for _, group := range alike {
 		// The node that has the fault names the most others.
 		f := slices.MaxFunc(group, func(a, b finding) int { return len(a.Message) - len(b.Message) })
-		p := problem{Level: f.Status, Hint: short(f.Hint), rank: rankDoctor}
+		p := problem{Level: f.Status, Hint: clip(f.Hint, maxHint), rank: rankDoctor}
 		var on []string
 		for _, g := range group {
 			on = append(on, g.node)

@@ -3,6 +3,8 @@ package ui
 import (
 	"cmp"
 	"slices"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
 // problem is something that is wrong in the cluster, as the page shows it first.
@@ -13,7 +15,13 @@ type problem struct {
 	Hint    string   `json:"hint,omitempty"`    // what to do
 	Service string   `json:"service,omitempty"` // ID
 	Nodes   []string `json:"nodes,omitempty"`   // names
-	rank    int
+	// Output is the last line that a replica wrote before it ended.
+	Output string `json:"output,omitempty"`
+	// HintAtLogs replaces Hint where the page shows the service's logs.
+	HintAtLogs string `json:"hintAtLogs,omitempty"`
+
+	rank  int
+	ended *shoalv1.Task // whose output may tell the cause
 }
 
 // Levels of problems, as doctor has them.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -104,5 +105,58 @@ func TestExaminer(t *testing.T) {
 	}
 	if _, examined := e.findings(); examined != 1000 {
 		t.Errorf("%d nodes were examined in 200 s", examined)
+	}
+}
+
+// TestUnplaced checks that the page has the words of doctor, also for a replica that had crashed before.
+func TestUnplaced(t *testing.T) {
+	lost, waits := task("a", "db", 1, "n3", spec.TaskLost), task("b", "db", 1, "", spec.TaskPending)
+	lost.Status.Message = "node node3 is down"
+	waits.Status.Message, waits.Attempt, waits.NotBeforeMs = "no node fits: node3 is down; you can start node3", 2, waits.Status.AtMs+1
+	db, tasks := service("db", 1, 0), []*shoalv1.Task{lost, waits}
+	if p := serviceProblem(db, tasks, nil, time.Now()); p == nil || p.Text != "0 of 1 running. No node fits: node3 is down." || p.Hint != "start node3" {
+		t.Errorf("the page has %+v", p)
+	}
+	if ps := client.ServiceProblems([]*shoalv1.Service{db}, tasks); len(ps) != 1 || ps[0].Reason != "no node fits: node3 is down" || ps[0].Hint != "start node3" {
+		t.Errorf("doctor has %+v", ps)
+	}
+	if got := toTasks(tasks, nil, true)["b"].Failed; got == nil || got.Message != "node3 went down" || client.Note(lost) != got.Message {
+		t.Errorf("the lost task is %+v, and in a list %q", got, client.Note(lost))
+	}
+}
+
+// TestMTUProblems checks that a fault is one problem, however many nodes find it.
+func TestMTUProblems(t *testing.T) {
+	for want, paths := range map[string]map[string]string{
+		"The network to c drops long packets":            {"a": "c", "b": "c", "c": "a, b"},
+		"The network to b drops long packets":            {"a": "b", "c": "b"},
+		"The network between a and b drops long packets": {"a": "b", "b": "a"},
+		"The network between a, b, c drops long packets": {"a": "b, c", "b": "a, c", "c": "a, b"},
+	} {
+		var found []finding
+		for on, others := range paths {
+			found = append(found, finding{on, &check{Name: "mtu", Status: levelError, Hint: "raise the MTU",
+				Message: "the network between " + on + " and " + others + " drops packets longer than 1300 bytes, but the interfaces have an MTU of 1500, so connections hang"}})
+		}
+		if got := nodeProblems(nil, found); len(got) != 1 || got[0].Title != want || got[0].Hint != "raise the MTU" {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+}
+
+// TestOneFaultOneProblem has findings that doctor makes once for each pair of nodes.
+func TestOneFaultOneProblem(t *testing.T) {
+	tunnel := func(on, others string) finding {
+		return finding{on, &check{Name: "encryption", Status: levelError, Message: "no answer by WireGuard from " + others + ", so traffic is lost"}}
+	}
+	rule := func(from string) finding {
+		return finding{"c", &check{Name: "firewall", Status: levelWarn, Message: "packets of " + from + " to port 2377 don't arrive", Hint: "accept " + from}}
+	}
+	var got []string
+	for _, p := range newVerdict(nodeProblems(nil, []finding{tunnel("a", "c"), tunnel("b", "c"), tunnel("c", "a, b"), rule("a"), rule("b")})).List {
+		got = append(got, p.Title)
+	}
+	if want := []string{"c: no answer by WireGuard from a, b", "A firewall on c blocks port 2377"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

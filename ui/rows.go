@@ -89,10 +89,16 @@ type networkRow struct {
 // maxText bounds what a list shows of a message of a program or registry.
 const maxText = 400
 
-func short(s string) string {
+// maxHint bounds doctor's advice, which can have several commands with lists of addresses.
+const maxHint = 4000
+
+func short(s string) string { return clip(s, maxText) }
+
+// clip returns a text on one line, with at most so many characters.
+func clip(s string, most int) string {
 	s = strings.Join(strings.Fields(s), " ")
-	if r := []rune(s); len(r) > maxText {
-		return string(r[:maxText]) + "…"
+	if r := []rune(s); len(r) > most {
+		return string(r[:most]) + "…"
 	}
 	return s
 }
@@ -154,6 +160,15 @@ func shortName(t *shoalv1.Task) string {
 	return t.Name
 }
 
+// replicaName is shortName, but a replica of a global service has its node's name, not its ID: tick@node2.
+func replicaName(t *shoalv1.Task, nodes client.Names) string {
+	name := shortName(t)
+	if i := strings.LastIndex(name, "."); i >= 0 && t.Service != "" && nodes[name[i+1:]] != "" {
+		return name[:i] + "@" + nodes[name[i+1:]]
+	}
+	return name
+}
+
 // place is where a replica belongs: replicated services have slots, global ones nodes.
 type place struct {
 	slot int32
@@ -169,7 +184,7 @@ func placeOf(t *shoalv1.Task) place {
 
 // toTasks returns the tasks of one service that live, with what failed in their places before
 // them. If the service is lacking replicas, it adds the last task of each place where none lives.
-func toTasks(tasks []*shoalv1.Task, lacking bool) map[string]taskRow {
+func toTasks(tasks []*shoalv1.Task, nodes client.Names, lacking bool) map[string]taskRow {
 	out := map[string]taskRow{}
 	live, last, failures := map[place]bool{}, map[place]*shoalv1.Task{}, map[place]*failure{}
 	tasks = slices.Clone(tasks)
@@ -186,12 +201,12 @@ func toTasks(tasks []*shoalv1.Task, lacking bool) map[string]taskRow {
 			if f := failures[p]; f != nil {
 				n += f.Count
 			}
-			failures[p] = &failure{Count: n, At: st.GetAtMs(), Node: t.Node, State: st.GetState(), Message: short(st.GetMessage())}
+			failures[p] = &failure{Count: n, At: st.GetAtMs(), Node: t.Node, State: st.GetState(), Message: short(client.Reason(t))}
 		}
 	}
 	row := func(t *shoalv1.Task) taskRow {
 		st := t.GetStatus()
-		r := taskRow{Name: shortName(t), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
+		r := taskRow{Name: replicaName(t, nodes), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
 			Deaf: deaf(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired

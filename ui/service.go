@@ -14,6 +14,7 @@ import (
 	shellquote "github.com/kballard/go-shellquote"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 )
 
 // maxKernels bounds the nodes that read their load balancers for one answer. A search finds the
@@ -78,6 +79,7 @@ type balancer struct {
 // kernels are the load balancers of a service. Nodes that agree share an entry.
 type kernels struct {
 	Balancers []*balancer `json:"balancers"`
+	Listens   bool        `json:"listens"` // a replica listens, or has listened
 	Unasked   int         `json:"unasked"`
 	Missing   []string    `json:"missing,omitempty"`
 }
@@ -90,12 +92,12 @@ func (s *Server) backends(w http.ResponseWriter, r *http.Request, _ *session) er
 		if err != nil {
 			return nil, 0, err
 		}
-		nodes, _, err := c.Nodes(ctx)
+		nodes, names, err := c.Nodes(ctx)
 		if err != nil {
 			return nil, 0, err
 		}
 		nodes = slices.DeleteFunc(nodes, func(n *shoalv1.NodeInfo) bool { return !strings.Contains(strings.ToLower(n.Name), find) })
-		return s.readKernels(ctx, id, nodes, tasks), time.Duration(min(len(nodes), maxKernels)) * perNode, nil
+		return s.readKernels(ctx, id, nodes, names, tasks), time.Duration(min(len(nodes), maxKernels)) * perNode, nil
 	})
 	if err != nil {
 		return err
@@ -104,13 +106,13 @@ func (s *Server) backends(w http.ResponseWriter, r *http.Request, _ *session) er
 }
 
 // readKernels asks the nodes with the most replicas first.
-func (s *Server) readKernels(ctx context.Context, service string, nodes []*shoalv1.NodeInfo, tasks []*shoalv1.Task) *kernels {
+func (s *Server) readKernels(ctx context.Context, service string, nodes []*shoalv1.NodeInfo, names client.Names, tasks []*shoalv1.Task) *kernels {
 	owners, replicas := map[string]string{}, map[string]int{}
 	for _, t := range tasks {
 		replicas[t.Node]++
 		for _, a := range t.Attachments {
 			for _, addr := range a.Addrs {
-				owners[a.Network+" "+addr] = shortName(t)
+				owners[a.Network+" "+addr] = replicaName(t, names)
 			}
 		}
 	}
@@ -118,6 +120,7 @@ func (s *Server) readKernels(ctx context.Context, service string, nodes []*shoal
 		return cmp.Or(cmp.Compare(replicas[b.Id], replicas[a.Id]), cmp.Compare(a.Name, b.Name))
 	})
 	k := &kernels{Balancers: []*balancer{}, Unasked: max(0, len(nodes)-maxKernels)}
+	k.Listens = slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool { return wanted(t) && t.GetStatus().GetListened() })
 	alike := map[string]*balancer{}
 	took := func(n *shoalv1.NodeInfo, resp *shoalv1.KernelResponse) {
 		for _, server := range resp.Servers {

@@ -44,6 +44,9 @@ func serviceProblem(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Name
 			continue
 		}
 		p.Level, p.Service, p.rank = cmp.Or(p.Level, levelWarn), s.Id, rankService
+		if strings.Contains(p.Hint, d.seeLogs()) {
+			p.HintAtLogs = strings.Replace(p.Hint, d.seeLogs(), "find the cause in the logs below", 1)
+		}
 		if client.Short(s) {
 			p.Text = fmt.Sprintf("%d of %d running. %s", s.Running, client.Desired(s), p.Text)
 			if s.Running == 0 {
@@ -67,7 +70,11 @@ func (d diagnosis) newest(match func(*shoalv1.Task) bool) *shoalv1.Task {
 
 // about says where a task is, and what it reports.
 func (d diagnosis) about(t *shoalv1.Task) string {
-	return short(fmt.Sprintf("%s on %s: %s", shortName(t), cmp.Or(d.nodes.Of(t.Node), "no node"), cmp.Or(t.GetStatus().GetMessage(), t.GetStatus().GetState())))
+	where := replicaName(t, d.nodes)
+	if where == shortName(t) {
+		where += " on " + cmp.Or(d.nodes.Of(t.Node), "no node")
+	}
+	return short(where + ": " + cmp.Or(client.Reason(t), t.GetStatus().GetState()))
 }
 
 func (d diagnosis) seeLogs() string { return "see its output with 'shoal svc logs " + d.name + "'" }
@@ -95,42 +102,30 @@ func (d diagnosis) pausedUpdate() *problem {
 	p.Text = sentence(d.UpdateStatus.Message)
 	if t := d.newest(crashed); t != nil && t.Revision == d.Revision {
 		p.Text = fmt.Sprintf("It is paused, with %s left to replace. %s", many(int(d.Stale), "replica", "replicas"), d.about(t))
+		p.ended = t
 	}
 	return p
 }
 
 func (d diagnosis) unplaced() *problem {
 	t := d.newest(func(t *shoalv1.Task) bool {
+		_, _, unplaced := client.Unplaced(t)
 		pausing := t.NotBeforeMs > t.GetStatus().GetAtMs() // before a restart
-		return wanted(t) && inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
-			(noNode.MatchString(t.Status.Message) || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart)
+		return wanted(t) && (unplaced || inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
+			(noNode.MatchString(t.Status.Message) || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart))
 	})
 	if t == nil {
 		return nil
 	}
-	return &problem{Title: "Service " + d.name + " has no node to run on", Text: sentence(t.Status.Message), Hint: d.placementHint(t.Status.Message)}
+	cause, choices, ok := client.Unplaced(t)
+	if !ok {
+		choices = "see what the service needs with 'shoal svc inspect --pretty " + d.name + "'"
+	}
+	return &problem{Title: "Service " + d.name + " has no node to run on", Text: sentence(cause), Hint: choices}
 }
 
-// The scheduler's reasons for a replica to wait.
-var (
-	noNode          = regexp.MustCompile(`^(no|\d+) node`)
-	unmetLabel      = regexp.MustCompile(`matches constraint node\.labels\.([\w./-]+) ?== ?([\w./-]+)$`)
-	unmetConstraint = regexp.MustCompile(`matches constraint ([\w./=-]+)$`)
-)
-
-// placementHint returns what to do about the scheduler's reason.
-func (d diagnosis) placementHint(why string) string {
-	if m := unmetLabel.FindStringSubmatch(why); m != nil {
-		return fmt.Sprintf("label a node with 'shoal node update --label-add %s=%s NODE'", m[1], m[2])
-	}
-	if m := unmetConstraint.FindStringSubmatch(why); m != nil {
-		return fmt.Sprintf("add such a node, or run 'shoal svc update --constraint-rm %s %s'", m[1], d.name)
-	}
-	if strings.Contains(why, "drained") || strings.Contains(why, "paused") {
-		return "activate a node with 'shoal node update --availability active NODE'"
-	}
-	return "add a node that fits, or ask for less; 'shoal svc inspect --pretty " + d.name + "' shows what the service needs"
-}
+// noNode matches the scheduler's reasons for a replica to wait, also those of older managers.
+var noNode = regexp.MustCompile(`^(no|\d+) node`)
 
 // failing reports replicas that ended and haven't recovered. A crash loop stays a problem during
 // the moments in which its replica runs.
@@ -156,7 +151,7 @@ func (d diagnosis) failing() *problem {
 	if t == nil {
 		return nil
 	}
-	p := &problem{Title: "Service " + d.name, Text: d.about(t), Hint: d.seeLogs()}
+	p := &problem{Title: "Service " + d.name, Text: d.about(t), Hint: d.seeLogs(), ended: t}
 	again := failures[placeOf(t)] > 1 || t.Attempt > 0
 	if again {
 		p.Level = levelError
@@ -236,7 +231,7 @@ func (d diagnosis) rolledBack() *problem {
 	}
 	p := &problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs()}
 	if t := d.newest(crashed); t != nil {
-		p.Text = d.about(t)
+		p.Text, p.ended = d.about(t), t
 	}
 	return p
 }

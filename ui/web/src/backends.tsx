@@ -15,22 +15,29 @@ interface Balancer {
 
 interface Kernels {
   balancers: Balancer[];
+  listens: boolean;
   unasked: number;
   missing?: string[];
 }
 
-function balancerRow({ nodes, network, vip, open, backends }: Balancer) {
+/** A closed virtual IP is a fault only if the service is meant to take connections. */
+function balancerRow({ nodes, network, vip, open, backends }: Balancer, serves: boolean) {
   const names = backends.map(
     ({ task = "another task", addr, weight }) => `${task} (${addr}${weight ? "" : ", draining"})`,
   );
   return (
-    <tr class={open ? "" : "error"}>
+    <tr class={!open && serves ? "error" : ""}>
       <th scope="row">
         {vip} <small class="dim">{networkName(network)}</small>
       </th>
       <td>{few(nodes, 10)}</td>
       <td class="text">
-        {!open && <b>Refuses connections. </b>}
+        {!open &&
+          (serves ? (
+            <b>Refuses connections. </b>
+          ) : (
+            <span class="dim">None: no replica listens for connections. </span>
+          ))}
         {few(names, 50)}
       </td>
     </tr>
@@ -43,15 +50,16 @@ export function Backends({ service }: { service: Service }) {
     `/api/services/${service.id}/backends?${new URLSearchParams({ node })}`,
     `${service.running} ${service.stale}`,
   );
+  const meantToServe = service.want > 0 && Boolean(service.ports || service.problem);
   const unasked = answer.value?.unasked ?? 0;
   return (
     <Section title="Backends in each node's kernel" tools={field}>
       <FromNodes answer={answer}>
-        {({ balancers }) => (
+        {({ balancers, listens }) => (
           <Table
             head={["Virtual IP", "Nodes that agree", "Backends"]}
             rows={balancers}
-            row={balancerRow}
+            row={(balancer) => balancerRow(balancer, listens || meantToServe)}
             empty="None of these nodes has a virtual IP of this service."
           />
         )}

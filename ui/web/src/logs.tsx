@@ -16,7 +16,9 @@ interface Line {
 const MOST_LINES = 1000;
 const TERMINAL_COLOURS = /\x1b\[[0-9;]*m/g;
 
-const byTime = (a: Line, b: Line) => (a.at ?? 0) - (b.at ?? 0);
+/** Adds lines in the order of their times. Each replica has its own stream, so older lines can come later. */
+const merged = (old: Line[], more: Line[]) =>
+  [...old, ...more].sort((a, b) => (a.at ?? 0) - (b.at ?? 0)).slice(-MOST_LINES);
 
 function lineRow({ task, at, stderr, note, text }: Line) {
   return (
@@ -38,7 +40,7 @@ export function Logs({ id }: { id: string }) {
       setLines([]);
       setError("");
     },
-    message: (more: Line[]) => setLines((old) => [...old, ...more.sort(byTime)].slice(-MOST_LINES)),
+    message: (more: Line[]) => setLines((old) => merged(old, more)),
     lost: setError,
   };
   useWhileVisible((signal) => follow(`/api/services/${id}/logs`, signal, listener), [id]);

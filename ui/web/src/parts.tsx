@@ -71,7 +71,8 @@ export function Command({ text }: { text: string }) {
   );
 }
 
-const QUOTED_COMMAND = /'((?:shoal|systemctl|ip|nft|iptables|journalctl|timedatectl) [^']*)'/;
+const QUOTED_COMMAND =
+  /'((?:shoal|systemctl|ip|nft|ip6?tables(?:-nft|-legacy)?|firewall-cmd|journalctl|timedatectl) [^']*)'/;
 
 /** A text whose commands stand in quotes. */
 export function WithCommands({ text }: { text: string }) {

@@ -26,6 +26,14 @@ function ProblemCard({ problem }: { problem: Problem }) {
       </h2>
       <div>
         <p>{localTimes(problem.text ?? "")}</p>
+        {problem.output && (
+          <p class="output">
+            Last output:{" "}
+            <samp>
+              <bdi>{problem.output}</bdi>
+            </samp>
+          </p>
+        )}
         {problem.hint && (
           <p class="dim">
             To mend it: <WithCommands text={problem.hint} />

@@ -1,7 +1,7 @@
 // A service's requests and errors in the last hour.
 import { bytes, clock, number } from "./format";
 import { usePoll } from "./hooks";
-import { Figure, FromNodes, Section } from "./parts";
+import { Empty, Figure, FromNodes, Section } from "./parts";
 
 type Counter = "accepted" | "refused" | "reset" | "dropped" | "received" | "sent";
 
@@ -59,6 +59,9 @@ function Charts({ hour }: { hour: LastHour }) {
   const series = (...counters: Counter[]) =>
     hour.minutes.map((minute) => sum(counters.map((counter) => minute[counter] ?? 0)));
   const total = (counter: Counter, format = number) => `${format(sum(series(counter)))} ${counter}`;
+  if (!hour.minutes.some((minute) => Object.values(minute).some(Boolean))) {
+    return <Empty>No connections and no traffic.</Empty>;
+  }
   return (
     <div class="charts">
       <Chart

@@ -97,12 +97,12 @@ export function ServicePage({ service, mayChange }: { service: Service; mayChang
         </div>
         {mayChange && detail && <Actions service={service} detail={detail} />}
       </div>
-      <Problems list={problem ? [problem] : []} />
+      <Problems list={problem ? [{ ...problem, hint: problem.hintAtLogs ?? problem.hint }] : []} />
       <UpdateProgress service={service} />
-      <Requests id={id} />
       <TaskTable title="Replicas" tasks={tasksOfService(id)} />
-      <Backends service={service} />
       <Logs id={id} />
+      <Requests id={id} />
+      <Backends service={service} />
       <Flows traffic={traffic} />
       <Events about={{ type: "service", name }} />
     </>

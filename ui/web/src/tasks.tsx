@@ -42,7 +42,10 @@ const worstFirst = (tasks: Task[]) =>
 
 function lastFailure({ failed }: Task): string {
   if (!failed) return "";
-  return `${failed.state} on ${nodeName(failed.node)} ${ago(failed.at)}: ${failed.message ?? "no reason given"}`;
+  const reason = failed.message ?? "no reason given";
+  if (failed.state === "lost") return `was lost ${ago(failed.at)}: ${reason}`;
+  const what = failed.state === "rejected" ? "was rejected" : failed.state;
+  return `${what} on ${nodeName(failed.node)} ${ago(failed.at)}: ${reason}`;
 }
 
 /** Says what happened to the worst of some tasks, if that isn't ordinary. */
@@ -64,7 +67,13 @@ function Square({ look, label }: { look: Look; label?: string }) {
 
 export function Squares({ tasks, most = 30 }: { tasks: Task[]; most?: number }) {
   const label = (task: Task) =>
-    facts(task.name, look(task), nodeName(task.node), task.message, lastFailure(task));
+    facts(
+      task.name,
+      look(task),
+      nodeName(task.node),
+      task.message,
+      task.failed && `an earlier task ${lastFailure(task)}`,
+    );
   return (
     <span class="squares">
       {worstFirst(tasks)
@@ -99,7 +108,7 @@ function taskRow(task: Task) {
       <td>{task.node ? <a href={`#/nodes/${task.node}`}>{nodeName(task.node)}</a> : "none"}</td>
       <td class="text">
         {task.message ?? task.health}
-        {task.failed && !hasFailed(task) && <p class="note">In its place, a task {lastFailure(task)}</p>}
+        {task.failed && !hasFailed(task) && <p class="note">An earlier task {lastFailure(task)}</p>}
       </td>
     </tr>
   );

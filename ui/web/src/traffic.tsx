@@ -84,7 +84,7 @@ function dropRow(drop: Drop) {
       <td class="text">
         <code>{drop.reason}</code> {REASONS[drop.reason]}
       </td>
-      <td>{number(drop.packets)}</td>
+      <td data-unit="packets">{number(drop.packets)}</td>
     </tr>
   );
 }

@@ -73,6 +73,8 @@ export interface Problem {
   title: string;
   text?: string;
   hint?: string;
+  hintAtLogs?: string;
+  output?: string;
   service?: string;
   nodes?: string[];
 }

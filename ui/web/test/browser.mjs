@@ -61,7 +61,11 @@ export async function go(page, tab, link) {
 
 export async function fitsTelephone(page) {
   await page.setViewportSize(TELEPHONE);
-  await page.waitForFunction(() => document.documentElement.scrollWidth <= innerWidth);
+  await page.waitForFunction(
+    () =>
+      document.documentElement.scrollWidth <= innerWidth &&
+      [...document.querySelectorAll(".scroll")].every((box) => box.scrollWidth <= box.clientWidth),
+  );
   await page.setViewportSize(DESKTOP);
 }
 

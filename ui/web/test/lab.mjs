@@ -61,7 +61,7 @@ test("new services appear without a reload", async () => {
     create("web", "--replicas 4 -- sh -c 'echo serving; exec whoami'"),
     create("shop", "--replicas 2 -- sh -c 'exec whoami'"),
     create("db", "--allow-from shop -- whoami"),
-    create("gateway", "--mode global -- sleep infinity"),
+    create("gateway", "--mode global -- sh -c 'echo waiting; exec sleep infinity'"),
   ]);
   await sees(page, "12 of 12");
   await sees(page, "5 of 5");
@@ -106,6 +106,23 @@ test("a service shows earlier requests, backends, logs and events", async () => 
   await picture(page, "service");
   await isAccessible(page);
   await fitsTelephone(page);
+});
+
+test("a worker looks healthy, and global replicas have their nodes' names", async () => {
+  await go(page, "Overview", "gateway");
+  await sees(section(page, "Backends"), "no replica listens for connections");
+  assert.equal(await section(page, "Backends").locator(".error").count(), 0);
+  await sees(section(page, "Replicas"), "gateway@node2");
+  await sees(section(page, "Logs"), "gateway@node2 waiting");
+});
+
+test("log lines are in the order of their times, however they arrive", async () => {
+  const event = (at, text) => `data: ${JSON.stringify([{ at, text }])}\n\n`;
+  const body = event(3000, "third") + event(1000, "first") + event(2000, "second");
+  await page.route("**/logs", (route) => route.fulfill({ contentType: "text/event-stream", body }));
+  await go(page, "Overview", "db");
+  await sees(section(page, "Logs"), /first.*second.*third/s);
+  await page.unroute("**/logs");
 });
 
 test("networks show a path, and drops with their reason", async () => {
@@ -185,6 +202,7 @@ test("each fault is named once, on the first screen", async () => {
     "The update of shop failed",
   ];
   for (const fault of faults) await sees(page, fault);
+  await sees(page.locator(".problem", { hasText: "mailer" }), "Last output: no SMTP_HOST");
   // The machine that runs the test may cause warnings of its own.
   await page.waitForFunction(
     (want) => document.querySelectorAll(".problem.error").length === want,
@@ -198,6 +216,14 @@ test("each fault is named once, on the first screen", async () => {
   assert.ok(last.y + last.height < DESKTOP.height);
   await picture(page, "overview");
   await isAccessible(page);
+});
+
+test("a crash loop's page doesn't send its reader elsewhere for the logs", async () => {
+  await go(page, "Overview", "mailer");
+  await sees(page, "find the cause in the logs below");
+  await sees(section(page, "Logs"), "no SMTP_HOST");
+  await fitsTelephone(page);
+  await go(page, "Overview");
 });
 
 test("dark and light, on a telephone", async () => {
