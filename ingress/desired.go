@@ -22,7 +22,7 @@ func Desired(v *spec.View) State {
 		return s // and nothing is to be removed
 	}
 	s.Complete = v.Complete
-	b := &builder{v: v, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{}}
+	b := &builder{v: v, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{}, taken: map[sourcePortsKey]takenPorts{}}
 	for _, n := range v.Networks {
 		if n.Internal || len(n.Subnets) == 0 {
 			continue // no way out
@@ -44,6 +44,7 @@ func Desired(v *spec.View) State {
 			b.sandbox(sb, v6)
 		}
 	}
+	b.sourcePorts()
 	return s
 }
 
@@ -58,6 +59,7 @@ type builder struct {
 	*State
 	nets  map[string]*network // by ID
 	slots map[localKey]bool
+	taken map[sourcePortsKey]takenPorts
 }
 
 // at tells whether a port is published to clients of a family.
@@ -142,9 +144,6 @@ func (b *builder) defaultRoute(sb spec.Sandbox, v6 bool) (*network, netip.Addr, 
 	return nil, netip.Addr{}, false
 }
 
-// firstSourcePort is the lowest source port that a task's traffic leaves its node with.
-const firstSourcePort = 32768
-
 // port adds one published port, unless another has it.
 func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.AddrPort) bool {
 	o := Port{Addr: p.Addr, Published: p.Published, Protocol: p.Protocol, To: to, NAT: p.NAT}
@@ -158,11 +157,10 @@ func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.Ad
 	if node.Is6() != v6 {
 		node = netip.Addr{}
 	}
-	host, _ := b.Get(hostTableKey{v6}).(HostTable)
-	if at := strings.Fields(host.HighAt); p.Published >= firstSourcePort && p.Addr.IsValid() && !p.Addr.IsLoopback() && !slices.Contains(at, p.Addr.String()) {
-		host.HighAt = strings.Join(slices.Sorted(slices.Values(append(at, p.Addr.String()))), " ")
+	if !p.Addr.IsLoopback() {
+		b.take("", v6, p.Protocol, p.Published)
 	}
-	b.Add(HostTable{Name: TableName(b.v.Instance), Node: node, V6: v6, HighAt: host.HighAt})
+	b.Add(HostTable{Name: TableName(b.v.Instance), Node: node, V6: v6})
 	if !v6 {
 		b.Add(Localnet{n.dev})
 	}
@@ -194,6 +192,7 @@ func (b *builder) local(n *network, owner objects.Owner, p spec.Port, v6 bool, t
 		return
 	}
 	b.slots[k] = true
+	b.take(n.ns, v6, p.Protocol, k.slot)
 	b.Add(Local{Netns: n.ns, Protocol: p.Protocol, Slot: k.slot, Target: p.Target, Backends: join(takes), Draining: join(drains), V6: v6})
 }
 

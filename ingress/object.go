@@ -57,8 +57,7 @@ type HostTable struct {
 	Node  netip.Addr
 	V6    bool
 	Fault string
-	// HighAt lists, with spaces between them, the addresses that have a published port of
-	// their own among the source ports of tasks' outgoing traffic.
+	// Deprecated: HighAt is always empty. See [SourcePorts].
 	HighAt string
 }
 
@@ -201,6 +200,8 @@ func Is6(o Object) bool {
 	case Entry:
 		return o.To.Addr().Is6()
 	case Local:
+		return o.V6
+	case SourcePorts:
 		return o.V6
 	}
 	return false

@@ -3,14 +3,13 @@ package conntrack
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/flows"
+	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	policynft "github.com/shoalnet/shoal/policy/nft"
 )
@@ -34,15 +33,13 @@ type count struct{ connections, refused uint64 }
 func (Reader) Flows(netns string) ([]*shoalv1.Flow, error) {
 	by := map[key]count{}
 	err := nl.Do(netns, func() error {
-		for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-			fs, err := nl.Dump(func() ([]*netlink.ConntrackFlow, error) {
-				return netlink.ConntrackTableList(netlink.ConntrackTable, family)
-			})
+		for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+			fs, err := nft.Conns(family)
 			if err != nil {
-				return fmt.Errorf("list tracked connections: %w", err)
+				return err
 			}
 			for _, f := range fs {
-				k := key{addrOf(f.Forward.SrcIP), addrOf(f.Reverse.SrcIP), f.Reverse.SrcPort, f.Forward.Protocol}
+				k := key{f.Orig.Src.Addr(), f.Reply.Src.Addr(), f.Reply.Src.Port(), f.Proto}
 				c := by[k]
 				c.connections++
 				by[k] = c
@@ -65,11 +62,6 @@ func (Reader) Flows(netns string) ([]*shoalv1.Flow, error) {
 		out = append(out, &shoalv1.Flow{Src: k.src.String(), Server: k.server.String(), Port: uint32(k.port), Protocol: protocolName(k.protocol), Connections: c.connections, Refused: c.refused})
 	}
 	return out, nil
-}
-
-func addrOf(ip net.IP) netip.Addr {
-	a, _ := netip.AddrFromSlice(ip)
-	return a.Unmap()
 }
 
 func protocolName(p uint8) string {

@@ -209,6 +209,10 @@ func (f *Fake) put(target ingress.Object) error {
 		err = needs(ingress.HostTable{})
 	case ingress.Node, ingress.Entry, ingress.Local:
 		err = needs(ingress.Table{Netns: netns})
+	case ingress.SourcePorts:
+		if err = needs(ingress.HostTable{}); netns != "" {
+			err = needs(ingress.Table{Netns: netns})
+		}
 	default:
 		err = fmt.Errorf("%s can't be created", o)
 	}

@@ -1,45 +1,34 @@
 package nft
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// match chooses tracked connections; it is a netlink.CustomConntrackFilter.
-type match func(f *netlink.ConntrackFlow) bool
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (m match) MatchConntrackFlow(f *netlink.ConntrackFlow) bool { return m(f) }
-
 // dropFlows deletes tracked connections. The next packet of a TCP connection is
 // then refused, that of a UDP flow goes where a new one would.
-func (f fam) dropFlows(m match) error {
+func (f fam) dropFlows(match func(nft.Conn) bool) error {
 	// The kernel walks every bucket of a table that all namespaces share, so
 	// a namespace without any connection is told by its counter.
 	if n, err := nl.Sysctl("net.netfilter.nf_conntrack_count"); err == nil && n == "0" {
 		return nil
 	}
-	var err error
-	for range 10 {
-		_, err = netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(f.af()), m)
-		// An entry that was gone before it was deleted: look again.
-		if err == nil || !errors.Is(err, unix.ENOENT) && !errors.Is(err, netlink.ErrDumpInterrupted) && !errors.Is(err, unix.EINTR) {
-			break
+	all, err := nft.Conns(uint8(f.af()))
+	for _, c := range all {
+		if match(c) {
+			err = cmp.Or(err, c.Delete())
 		}
 	}
-	if err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("delete conntrack entries: %w", err)
-	}
-	return nil
+	return err
 }
 
 // portsBy sorts ports by protocol number and published port.
@@ -52,8 +41,8 @@ func portsBy(os []ingress.Port) map[[2]uint16][]ingress.Port {
 	return out
 }
 
-func portOf(f *netlink.ConntrackFlow) [2]uint16 {
-	return [2]uint16{uint16(f.Forward.Protocol), f.Forward.DstPort}
+func portOf(f nft.Conn) [2]uint16 {
+	return [2]uint16{uint16(f.Proto), f.Orig.Dst.Port()}
 }
 
 // dropPort resets what is connected by published ports.
@@ -62,10 +51,10 @@ func dropPort(os ...ingress.Port) error {
 		return nil
 	}
 	by := portsBy(os)
-	return famOf(os[0]).dropFlows(func(f *netlink.ConntrackFlow) bool {
+	return famOf(os[0]).dropFlows(func(f nft.Conn) bool {
 		return slices.ContainsFunc(by[portOf(f)], func(o ingress.Port) bool {
-			return (!o.Addr.IsValid() || addrOf(f.Forward.DstIP) == o.Addr) &&
-				addrOf(f.Reverse.SrcIP) == o.To.Addr() && f.Reverse.SrcPort == o.To.Port()
+			return (!o.Addr.IsValid() || f.Orig.Dst.Addr() == o.Addr) &&
+				f.Reply.Src == o.To
 		})
 	})
 }
@@ -73,9 +62,6 @@ func dropPort(os ...ingress.Port) error {
 // dropUntranslated deletes the entries of what was sent to ports of this
 // machine before they led to where they lead now. Without that, a UDP client
 // that keeps sending would be refused for ever.
-//
-// It also deletes tasks' UDP flows that left the node from these ports. What a
-// client sends there would go to such a task, as a reply.
 func dropUntranslated(os ...ingress.Port) error {
 	if len(os) == 0 {
 		return nil
@@ -89,16 +75,12 @@ func dropUntranslated(os ...ingress.Port) error {
 		local[addrOf(a.IP)] = true
 	}
 	by := portsBy(os)
-	return famOf(os[0]).dropFlows(func(f *netlink.ConntrackFlow) bool {
-		to, lent := addrOf(f.Forward.DstIP), addrOf(f.Reverse.DstIP)
-		if f.Forward.Protocol == unix.IPPROTO_UDP && isOut(addrOf(f.Forward.SrcIP)) && local[lent] &&
-			slices.ContainsFunc(by[[2]uint16{unix.IPPROTO_UDP, f.Reverse.DstPort}], func(o ingress.Port) bool { return !o.Addr.IsValid() || o.Addr == lent }) {
-			return true
-		}
+	return famOf(os[0]).dropFlows(func(f nft.Conn) bool {
+		to := f.Orig.Dst.Addr()
 		return slices.ContainsFunc(by[portOf(f)], func(o ingress.Port) bool {
 			return (to == o.Addr || !o.Addr.IsValid() && local[to]) &&
-				(o.Protocol != spec.TCP || addrOf(f.Reverse.SrcIP) != to) &&
-				(addrOf(f.Reverse.SrcIP) != o.To.Addr() || f.Reverse.SrcPort != o.To.Port())
+				(o.Protocol != spec.TCP || f.Reply.Src.Addr() != to) &&
+				f.Reply.Src != o.To
 		})
 	})
 }
@@ -107,9 +89,9 @@ func dropUntranslated(os ...ingress.Port) error {
 // left to a program of the host (kept), or while it was: UDP clients that keep sending
 // would never reach the other. What a program accepted itself by TCP goes on.
 func dropKept(o ingress.Kept, kept bool) error {
-	return famOf(o).dropFlows(func(f *netlink.ConntrackFlow) bool {
-		translated := addrOf(f.Reverse.SrcIP) != o.Addr || f.Reverse.SrcPort != o.Published
-		return f.Forward.Protocol == protoNum(o.Protocol) && f.Forward.DstPort == o.Published && addrOf(f.Forward.DstIP) == o.Addr &&
+	return famOf(o).dropFlows(func(f nft.Conn) bool {
+		translated := f.Reply.Src.Addr() != o.Addr || f.Reply.Src.Port() != o.Published
+		return f.Proto == protoNum(o.Protocol) && f.Orig.Dst.Port() == o.Published && f.Orig.Dst.Addr() == o.Addr &&
 			translated == kept && (kept || o.Protocol != spec.TCP)
 	})
 }
@@ -117,10 +99,10 @@ func dropKept(o ingress.Kept, kept bool) error {
 // dropLocal resets what a balancer connected to tasks that are not in keep;
 // within the ovns.
 func dropLocal(o ingress.Local, keep map[netip.Addr]bool) error {
-	return famOf(o).dropFlows(func(f *netlink.ConntrackFlow) bool {
-		dst := addrOf(f.Forward.DstIP)
-		return f.Forward.Protocol == protoNum(o.Protocol) && f.Forward.DstPort == o.Slot && isOut(dst) &&
-			addrOf(f.Reverse.SrcIP) != dst && !keep[addrOf(f.Reverse.SrcIP)]
+	return famOf(o).dropFlows(func(f nft.Conn) bool {
+		dst := f.Orig.Dst.Addr()
+		return f.Proto == protoNum(o.Protocol) && f.Orig.Dst.Port() == o.Slot && isOut(dst) &&
+			f.Reply.Src.Addr() != dst && !keep[f.Reply.Src.Addr()]
 	})
 }
 

@@ -205,6 +205,7 @@ func (d *Dataplane) observeTable(f fam, want ingress.State, have *ingress.State)
 	}
 	o.Fault = hostRules(o).Fault(t)
 	have.Add(o)
+	observeSourcePorts(f, t, "", want, have)
 	private, err := f.elems(d.table, setPrivate)
 	if err != nil {
 		return err
@@ -270,6 +271,7 @@ func observeNetns(f fam, ns string, want ingress.State, have *ingress.State) err
 		}
 		o.Fault = netnsRules(o).Fault(t)
 		have.Add(o)
+		observeSourcePorts(f, t, ns, want, have)
 		for _, name := range []string{mapNodes, mapZones} {
 			es, err := f.elems(ingress.NetnsTable, name)
 			if err != nil {
@@ -531,6 +533,8 @@ func (d *Dataplane) put(o ingress.Object) error {
 		return famOf(o).put(ingress.NetnsTable, entryElem(o))
 	case ingress.Local:
 		return putLocal(o)
+	case ingress.SourcePorts:
+		return d.putSourcePorts(o)
 	}
 	return fmt.Errorf("%s can't be created", o)
 }
@@ -566,6 +570,8 @@ func (d *Dataplane) del(o ingress.Object) error {
 		return famOf(o).remove(ingress.NetnsTable, entryElem(o))
 	case ingress.Local:
 		return delLocal(o)
+	case ingress.SourcePorts:
+		return d.delSourcePorts(o)
 	}
 	return fmt.Errorf("%s can't be deleted", o)
 }

@@ -97,29 +97,6 @@ func (f fam) dnatMap(set string) nft.Rule {
 	}}
 }
 
-// portTaken matches a source port that is a published one; masqElsewhere takes
-// another. The overlay's masquerade, which comes later, keeps tasks' source ports
-// above 32767, and a port may be published there.
-var (
-	portTaken = nft.Rule{Exprs: []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(0)},
-		nft.LoadTransport(reg(1), 0, 2),
-		// A lookup in a map needs a place for what it finds.
-		&expr.Lookup{SourceRegister: reg(0), DestRegister: reg(0), IsDestRegSet: true, SetName: mapPorts},
-	}}
-	masqElsewhere = nft.MasqHigh(2, true)
-)
-
-// portTakenAt is portTaken for ports that are published at one address.
-func (f fam) portTakenAt(a netip.Addr) nft.Rule {
-	return nft.Of(
-		&expr.Immediate{Register: reg(0), Data: a.AsSlice()},
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(f.words())},
-		nft.LoadTransport(reg(f.words()+1), 0, 2),
-		&expr.Lookup{SourceRegister: reg(0), DestRegister: reg(0), IsDestRegSet: true, SetName: mapAddrPorts},
-	)
-}
-
 // snatNode lets the server see this node.
 func (f fam) snatNode(node netip.Addr) nft.Rule {
 	if !node.IsValid() {
@@ -230,20 +207,11 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 		r(f.portKey(true, false), f.dnatMap(mapAddrPorts)),
 		r(f.portKey(false, false), f.dnatMap(mapPorts)),
 	}
-	var post []nft.Rule
-	for _, p := range egress[f] {
-		post = append(post, r(nft.OIFNot(way), saddr(p), portTaken, masqElsewhere))
-		for at := range strings.FieldsSeq(o.HighAt) {
-			if a, err := netip.ParseAddr(at); err == nil {
-				post = append(post, r(nft.OIFNot(way), saddr(p), f.portTakenAt(a), masqElsewhere))
-			}
-		}
-	}
-	post = append(post,
+	post := []nft.Rule{
 		r(nft.OIFNot(way), nft.Return),
 		r(ctNotDNAT, nft.Return),
 		r(saddr(loopback), f.snatNode(o.Node)),
-	)
+	}
 	for _, p := range egress[f] {
 		post = append(post, r(saddr(p), f.snatNode(o.Node)))
 	}
@@ -263,7 +231,7 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 	}
 	return nft.Ruleset{
 		Family: f.nft(),
-		Name:   o.Name,
+		Name:   o.Name, Keep: isSourceChain,
 		Sets: []nft.Set{
 			{Name: mapPorts, Key: portType, Data: &targetType, Concat: true},
 			{Name: mapAddrPorts, Key: addrPortType, Data: &targetType, Concat: true},
@@ -393,7 +361,7 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 	}
 	return nft.Ruleset{
 		Family: f.nft(),
-		Name:   ingress.NetnsTable, Keep: isLocalChain,
+		Name:   ingress.NetnsTable, Keep: func(chain string) bool { return isLocalChain(chain) || isSourceChain(chain) },
 		Sets: []nft.Set{
 			{Name: mapNodes, Key: nftables.TypeEtherAddr, Data: &nftables.TypeMark},
 			{Name: mapZones, Key: nftables.TypeEtherAddr, Data: &nftables.TypeMark},

@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"encoding/binary"
 	"net"
 	"net/netip"
 	"strings"
@@ -54,6 +55,15 @@ func MasqHigh(register uint32, random bool) Rule {
 		&expr.Immediate{Register: register, Data: []byte{0x80, 0}},
 		&expr.Immediate{Register: register + 1, Data: []byte{0xff, 0xff}},
 		masqPorts{min: register, max: register + 1, random: random},
+	)
+}
+
+// MasqTo masquerades to a range of ports: to the sender's own where it is among them and free.
+func MasqTo(first, last uint16) Rule {
+	return Of(
+		&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, first)},
+		&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, last)},
+		masqPorts{min: 1, max: 2},
 	)
 }
 

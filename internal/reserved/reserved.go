@@ -102,11 +102,15 @@ var (
 	ToLocal   = Hook{Network, TableIngress, "local-tasks", NAT, Prerouting, -105, "balances ports published in mode local among this node's tasks"}
 	NoReplica = Hook{Network, TableIngress, "refuse", Filter, Input, 0, "refuses published ports without replicas"}
 	Away      = Hook{Network, TableIngress, "away", Filter, Postrouting, 100, "tells apart client ports on their way to other nodes (IPVS)"}
+
+	// These two exist only while a port from 32768 up is published.
+	SourcePorts    = Hook{Host, TablePublish, "source-ports", NAT, Postrouting, 96, "keeps packets to the outside off published ports"}
+	SourcePortsOut = Hook{Network, TableIngress, "source-ports", NAT, Postrouting, 96, "keeps packets to the outside off the ports of modes local and host"}
 )
 
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, TaskIn, TaskOut, Policy,
-	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away}
+	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away, SourcePorts, SourcePortsOut}
 
 // nftables tables. Those of the host begin with the instance's name.
 const (
