@@ -3,6 +3,7 @@ package ingress
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/fwrule"
@@ -34,6 +35,7 @@ func (r DropRule) String() string {
 // Advice says how to let the nodes' packets pass the rule, which stays for all other addresses.
 // With encrypted, the port is also used inside of WireGuard.
 func (r DropRule) Advice(nodes []netip.Addr, encrypted bool) string {
+	nodes = slices.Compact(slices.SortedFunc(slices.Values(nodes), netip.Addr.Compare))
 	protocols := []string{r.Protocol}
 	if r.Protocol == "" {
 		protocols = []string{"tcp", "udp"}
@@ -52,7 +54,7 @@ func (r DropRule) Advice(nodes []netip.Addr, encrypted bool) string {
 		}
 	}
 	command := fwrule.Place{Tool: r.Tool, Table: r.Table, Chain: r.Chain, Handle: r.Handle, Position: r.Position}.Accept(matches...)
-	advice := "accept the port only for the nodes with '" + command + "', and in your firewall's configuration"
+	advice := "accept the port only for the nodes, in your firewall's configuration and with '" + command + "'"
 	if strings.Contains(command, fwrule.ManyAddrs) {
 		advice += "; " + fwrule.ManyAddrs + " are the nodes' addresses or subnets, with commas between them"
 	}

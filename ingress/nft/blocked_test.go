@@ -106,8 +106,8 @@ func TestBlocked(t *testing.T) {
 
 func TestLegacyDrops(t *testing.T) {
 	for rules, want := range map[string]bool{
-		"-P INPUT ACCEPT\n-P FORWARD DROP\n":                     true,
-		"-P FORWARD ACCEPT\n":                                    false,
+		"-P INPUT ACCEPT\n-P FORWARD DROP\n": true,
+		"-P FORWARD ACCEPT\n":                false,
 		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i sho+ -j ACCEPT\n":    false,
 		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i docker0 -j ACCEPT\n": true,
 	} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -49,5 +50,46 @@ func TestDropRules(t *testing.T) {
 				t.Errorf("got %q, want %q", s, c.want)
 			}
 		})
+	}
+}
+
+// TestDropRuleAdvice runs the advice for a rule, which then drops no packet of the nodes any more.
+func TestDropRuleAdvice(t *testing.T) {
+	needKernel(t)
+	nodes := []netip.Addr{netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
+	for _, c := range []struct {
+		hook, rule string
+		encrypted  bool
+		want       string
+	}{
+		{"input", "udp dport 4789 drop", false, "ip saddr { 192.0.2.1, 192.0.2.2 } udp dport 4789 accept udp dport 4789 drop"},
+		{"input", "udp dport 4789 drop", true, `udp dport 4789 accept iifname "shw*" udp dport 4789 accept udp dport 4789 drop`},
+		{"output", "udp dport 4789 drop", false, "ip daddr { 192.0.2.1, 192.0.2.2 } udp dport 4789 accept udp dport 4789 drop"},
+		{"output", "tcp sport 2377 drop", false, "ip daddr { 192.0.2.1, 192.0.2.2 } tcp sport 2377 accept tcp sport 2377 drop"},
+		{"forward", "udp dport 4789 drop", false, "chain sub { udp dport 4789 drop"},
+	} {
+		ns := nltest.Prefix(t, "inga")
+		nltest.Add(t, ns)
+		sh := func(script string) string {
+			out, err := exec.Command("ip", "netns", "exec", ns, "sh", "-ec", script).CombinedOutput()
+			if err != nil {
+				t.Fatalf("%s: %v: %s", script, err, out)
+			}
+			return strings.Join(strings.Fields(string(out)), " ")
+		}
+		sh("nft 'table inet fw { chain sub { " + c.rule + "; }; chain base { type filter hook " + c.hook + " priority 0; jump sub; }; }'")
+		for _, again := range []bool{false, true} {
+			rules, err := New(Config{Instance: "inga", HostNetns: ns}).DropRules(t.Context(), []int{2377, 4789})
+			if err != nil || again && len(rules) > 0 {
+				t.Fatalf("%s %s: %v, %v", c.hook, c.rule, rules, err)
+			}
+			for _, r := range rules {
+				_, command, _ := strings.Cut(r.Advice(nodes, c.encrypted), " '")
+				sh(strings.TrimSuffix(command, "'"))
+			}
+		}
+		if got := sh("nft list ruleset"); !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: got %s, want %s", c.hook, c.rule, got, c.want)
+		}
 	}
 }
