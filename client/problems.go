@@ -132,7 +132,7 @@ func serviceHint(service string, t *shoalv1.Task) string {
 	case t.GetSpec().GetOwner() != nil:
 		return fmt.Sprintf("check container %s with the program that runs it; 'shoal svc ps %s' shows its node", t.Name, service)
 	case lostWith(t) != "":
-		return fmt.Sprintf("start %s, if it is still down; 'shoal svc ps %s' has the details", lostWith(t), service)
+		return fmt.Sprintf("start %s if it is still down, or replace the replica with 'shoal svc update --force %s'", lostWith(t), service)
 	case t.NotBeforeMs > t.GetStatus().GetAtMs(): // it failed, and is restarted after a pause
 	case t.GetStatus().GetState() == spec.TaskPending.String():
 		return fmt.Sprintf("add a node that fits, or change the service with 'shoal svc update'; 'shoal svc ps %s' has the details", service)

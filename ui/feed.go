@@ -110,6 +110,9 @@ func (f *feed) listen(ctx context.Context) {
 		for ; stream.Receive(); n++ {
 			e := stream.Msg()
 			f.note(e)
+			if e.Action == spec.TaskLost.String() && e.Attributes["message"] == "node "+e.Attributes["node"]+" is down" {
+				e.Attributes["message"] = "its node went down"
+			}
 			for k, v := range e.Attributes {
 				e.Attributes[k] = short(v)
 			}

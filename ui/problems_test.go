@@ -37,6 +37,8 @@ func TestServiceProblem(t *testing.T) {
 		{1, tasks{up, corrected, corrected, corrected}, ""},
 		{1, tasks{up, crash, crash, crash}, "Service web keeps crashing"},
 		{0, tasks{crash}, "Service web crashed"},
+		{0, tasks{in(spec.TaskLost, "node n1 is down")}, "Service web has lost a replica"},
+		{0, tasks{in(spec.TaskLost, "node n1 is down"), fresh}, ""},
 		{0, tasks{in(spec.TaskComplete, "")}, "Service web exits instead of running"},
 		{0, tasks{in(spec.TaskRejected, "no such file")}, "Service web can't start"},
 		{0, tasks{in(spec.TaskFailed, "exec /x: no such file")}, "Service web can't start"},

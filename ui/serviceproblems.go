@@ -38,7 +38,7 @@ func serviceProblem(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Name
 	slices.SortFunc(d.tasks, func(a, b *shoalv1.Task) int {
 		return cmp.Or(cmp.Compare(b.CreatedMs, a.CreatedMs), cmp.Compare(a.Id, b.Id))
 	})
-	for _, find := range []func() *problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.notReady, d.nodeFault, d.rolledBack} {
+	for _, find := range []func() *problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.notReady, d.nodeFault, d.rolledBack} {
 		p := find()
 		if p == nil {
 			continue
@@ -178,6 +178,17 @@ func (d diagnosis) failing() *problem {
 		p.Title += " crashed"
 	}
 	return p
+}
+
+// lost reports a replica that ended with its node, and that its restart policy doesn't replace.
+func (d diagnosis) lost() *problem {
+	for _, p := range client.ServiceProblems([]*shoalv1.Service{d.Service}, d.tasks) {
+		replaced := func(t *shoalv1.Task) bool { return wanted(t) && placeOf(t) == placeOf(p.Task) }
+		if inState(p.Task, spec.TaskLost) && d.newest(replaced) == nil {
+			return &problem{Title: "Service " + d.name + " has lost a replica", Text: d.about(p.Task), Hint: p.Hint}
+		}
+	}
+	return nil
 }
 
 // notReady reports replicas that exist, but take no connections.

@@ -39,8 +39,8 @@ function flowRow(flow: Flow) {
         {flow.port && `:${flow.port}`} <small class="dim">{flow.protocol}</small>
       </td>
       <td>{flow.network}</td>
-      <td>{number(flow.connections)}</td>
-      <td>{number(flow.refused)}</td>
+      <td data-unit="recent connections">{number(flow.connections)}</td>
+      <td data-unit="packets refused">{number(flow.refused)}</td>
     </tr>
   );
 }

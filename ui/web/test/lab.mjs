@@ -242,7 +242,7 @@ test("dark and light, on a telephone", async () => {
 
 test("what the page proposes mends the faults", async () => {
   const firewall = page.locator(".problem", { hasText: /firewall|VXLAN/ }).first();
-  await lab(`exec node4 -- ${await firewall.locator("code").innerText()}`);
+  await lab(`exec node4 -- sh -c '${await firewall.locator("code").innerText()}'`);
   await go(page, "Overview", "shop");
   await button(page, "Roll back…").click();
   await sees(dialog, "sh -c 'exit 2' → sh -c 'exec whoami'");
