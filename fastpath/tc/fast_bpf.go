@@ -169,7 +169,9 @@ const (
 	fastMapRetries       = "retries"
 	fastMapRoutes        = "routes"
 	fastMapServers       = "servers"
+	fastMapStalls        = "stalls"
 	fastMapStirred       = "stirred"
+	fastMapTreated       = "treated"
 	fastMapVisits        = "visits"
 	fastMapWelcomes      = "welcomes"
 	fastProgShoalCross   = "shoal_cross"
@@ -193,7 +195,6 @@ const (
 	fastVarNodeTable     = "node_table"
 	fastVarOpenMs        = "open_ms"
 	fastVarPort          = "port"
-	fastVarTcpLeft       = "tcp_left"
 	fastVarUdpLeft       = "udp_left"
 	fastVarVni           = "vni"
 	fastVarVxlan         = "vxlan"
@@ -264,7 +265,9 @@ type fastMapSpecs struct {
 	Retries  *ebpf.MapSpec `ebpf:"retries"`
 	Routes   *ebpf.MapSpec `ebpf:"routes"`
 	Servers  *ebpf.MapSpec `ebpf:"servers"`
+	Stalls   *ebpf.MapSpec `ebpf:"stalls"`
 	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
+	Treated  *ebpf.MapSpec `ebpf:"treated"`
 	Visits   *ebpf.MapSpec `ebpf:"visits"`
 	Welcomes *ebpf.MapSpec `ebpf:"welcomes"`
 }
@@ -288,7 +291,6 @@ type fastVariableSpecs struct {
 	NodeTable    *ebpf.VariableSpec `ebpf:"node_table"`
 	OpenMs       *ebpf.VariableSpec `ebpf:"open_ms"`
 	Port         *ebpf.VariableSpec `ebpf:"port"`
-	TcpLeft      *ebpf.VariableSpec `ebpf:"tcp_left"`
 	UdpLeft      *ebpf.VariableSpec `ebpf:"udp_left"`
 	Vni          *ebpf.VariableSpec `ebpf:"vni"`
 	Vxlan        *ebpf.VariableSpec `ebpf:"vxlan"`
@@ -325,7 +327,9 @@ type fastMaps struct {
 	Retries  *ebpf.Map `ebpf:"retries"`
 	Routes   *ebpf.Map `ebpf:"routes"`
 	Servers  *ebpf.Map `ebpf:"servers"`
+	Stalls   *ebpf.Map `ebpf:"stalls"`
 	Stirred  *ebpf.Map `ebpf:"stirred"`
+	Treated  *ebpf.Map `ebpf:"treated"`
 	Visits   *ebpf.Map `ebpf:"visits"`
 	Welcomes *ebpf.Map `ebpf:"welcomes"`
 }
@@ -342,7 +346,9 @@ func (m *fastMaps) Close() error {
 		m.Retries,
 		m.Routes,
 		m.Servers,
+		m.Stalls,
 		m.Stirred,
+		m.Treated,
 		m.Visits,
 		m.Welcomes,
 	)
@@ -367,7 +373,6 @@ type fastVariables struct {
 	NodeTable    *ebpf.Variable `ebpf:"node_table"`
 	OpenMs       *ebpf.Variable `ebpf:"open_ms"`
 	Port         *ebpf.Variable `ebpf:"port"`
-	TcpLeft      *ebpf.Variable `ebpf:"tcp_left"`
 	UdpLeft      *ebpf.Variable `ebpf:"udp_left"`
 	Vni          *ebpf.Variable `ebpf:"vni"`
 	Vxlan        *ebpf.Variable `ebpf:"vxlan"`

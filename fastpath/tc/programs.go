@@ -33,7 +33,7 @@ const (
 // constants are those of the programs of one network, or of the underlay. bpf/ describes them.
 type constants struct {
 	vxlan, wayOut, hostEnd, vni uint32
-	tcpLeft, udpLeft, hold      uint32
+	udpLeft, hold               uint32
 	openMS, halfClosedMS, calm  uint32
 	cookie                      uint64
 	port                        uint16
@@ -79,7 +79,7 @@ func readConstants() (c constants, err error) {
 	}
 	jiffies := func(s int64) uint32 { return uint32(min(s*int64(time.Second/c.jiffy), math.MaxInt32)) }
 	open, halfClosed, stream := seconds("tcp_timeout_established"), max(seconds("tcp_timeout_close_wait"), minHalfClosed), seconds("udp_timeout_stream")
-	c.tcpLeft, c.udpLeft = jiffies(open-open/16), jiffies(stream-min(10, stream/2))
+	c.udpLeft = jiffies(stream - min(1, stream/2))
 	// bpf/brief.h tells opening, open, half-closed and closed connections apart by their times.
 	if seconds("tcp_timeout_syn_recv") == 60 && 2*halfClosed <= open && open <= math.MaxInt32/1000 {
 		c.openMS, c.halfClosedMS = uint32(open*1000), uint32(halfClosed*1000)
@@ -162,7 +162,7 @@ func (ps *programs) load(name string) error {
 	maps.DeleteFunc(object.Programs, func(n string, _ *ebpf.ProgramSpec) bool { return n != name })
 	for key, v := range map[string]any{
 		"vxlan": ps.vxlan, "way_out": ps.wayOut, "host_end": ps.hostEnd, "vni": ps.vni, "port": ps.port, "may_send": ps.maySend,
-		"tcp_left": ps.tcpLeft, "udp_left": ps.udpLeft, "hold": ps.hold, "cookie": ps.cookie,
+		"udp_left": ps.udpLeft, "hold": ps.hold, "cookie": ps.cookie,
 		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": ps.hasNAT(),
@@ -178,7 +178,7 @@ func (ps *programs) load(name string) error {
 		return err
 	}
 	defer all.Close()
-	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "peers", "copies", "crossing", "paused", "retries", socketMapServers, socketMapCalls} {
+	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "peers", "copies", "crossing", "paused", "treated", "stalls", "retries", socketMapServers, socketMapCalls} {
 		if existing[m] == nil {
 			ps.maps[m] = all.DetachMap(m)
 		}

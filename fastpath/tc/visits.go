@@ -34,12 +34,16 @@ func (f flow) reversed() flow { return flow{f.dst, f.src, f.dport, f.sport} }
 
 // Bits of a visit's state.
 const (
-	visitInUse   = 0x02
-	visitAcked   = 0x04
-	visitDone    = 0x08 | 0x10 // one bit for each side
-	visitNoticed = 0x20        // by a sweep; a new visit in the same place doesn't have it
-	visitOutward = 0x40
+	visitInUse    = 0x02
+	visitAcked    = 0x04
+	visitDone     = 0x08 | 0x10 // one bit for each side
+	visitNoticed  = 0x20        // by a sweep; a new visit in the same place doesn't have it
+	visitOutward  = 0x40
+	visitAwaiting = 0x80
 )
+
+// awaited is how many seconds conntrack remembers a connection whose last packet asks for an answer.
+const awaited = 300
 
 // visitPeriod is the time between sweeps. The second sweep that finds a visit open hands it over.
 const visitPeriod = time.Second
@@ -133,9 +137,9 @@ func (vs *visits) sweep(all bool) error {
 
 // handOver gives a visit an entry in conntrack, and then frees its place. It must be called in the
 // network's namespace. If a packet changes the visit meanwhile, the entry is made again. That ends,
-// because a visit's state only gains bits.
+// because only the first attempt minds visitAwaiting, and a visit's state loses no other bit.
 func (n visited) handOver(v *visit) error {
-	for in := v.flow; ; {
+	for in, silent := v.flow, true; ; silent = false {
 		s := v.state.Load()
 		if s&visitInUse == 0 || s&visitNoticed == 0 {
 			return nil
@@ -149,6 +153,9 @@ func (n visited) handOver(v *visit) error {
 		case s&visitAcked == 0:
 			state, seconds = vnl.TCP_CONNTRACK_SYN_RECV, 60
 		}
+		if silent && s&visitAwaiting != 0 {
+			seconds = min(seconds, awaited)
+		}
 		f := in
 		if s&visitOutward != 0 {
 			f = in.reversed()
@@ -156,7 +163,7 @@ func (n visited) handOver(v *visit) error {
 		if err := track(f, state, seconds); err != nil {
 			return err
 		}
-		if v.state.CompareAndSwap(s, 0) {
+		if v.state.CompareAndSwap(s, 0) || !silent && v.state.CompareAndSwap(s^visitAwaiting, 0) {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 // Following short TCP connections in conntrack's place. See "Short connections" in doc.go.
 #pragma once
 
+#include "awaited.h"
 #include "conntrack.h"
 
 const volatile __u32 calm; // a network with more new connections in a hold is busy
@@ -101,18 +102,25 @@ static __always_inline bool follow(struct nf_conn *ct, const struct tracked *c, 
 	// Conntrack has given the entry of a connection that never closed to a new one.
 	if (c->left <= JIFFIES(OPENING_MS))
 		return false;
-	bool open = c->left > JIFFIES(half_closed_ms);
+	bool open = c->left > JIFFIES(half_closed_ms) || (c->left <= JIFFIES(AWAITED_MS) && *fin >> 33 != id);
 	// Only a packet of the client lets conntrack complete the handshake.
-	if (open && c->left < JIFFIES(open_ms - BRIEF_MS))
-		return c->reply && !(p->flags & (FIN | RST));
+	if (open && c->left < JIFFIES(open_ms - BRIEF_MS)) {
+		if (!c->reply || p->flags & (FIN | RST))
+			return false;
+		if (asks(&c->to, p))
+			return await(ct, c, p);
+		return c->left > JIFFIES(AWAITED_MS) || !bpf_ct_change_timeout(ct, open_ms - 2 * BRIEF_MS);
+	}
 	if (p->flags & RST) {
 		if (*fin >> 33 == id)
 			*fin = 0;
 		return !bpf_ct_change_timeout(ct, CLOSED_MS);
 	}
-	if (p->flags & FIN)
-		return closing(ct, fin, id, c->reply, open || c->left >= JIFFIES(half_closed_ms - BRIEF_MS), p->now);
-	if (!open && c->left < JIFFIES(half_closed_ms - half_closed_ms / 16))
-		bpf_ct_change_timeout(ct, half_closed_ms);
-	return true;
+	bool young = open || c->left >= JIFFIES(half_closed_ms - BRIEF_MS);
+	bool repeated = *fin >> 32 == (id << 1 | c->reply);
+	if (p->flags & FIN && !repeated)
+		return closing(ct, fin, id, c->reply, young, p->now);
+	if (young)
+		return true;
+	return asks(&c->to, p) ? await(ct, c, p) : !bpf_ct_change_timeout(ct, half_closed_ms);
 }

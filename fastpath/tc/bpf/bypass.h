@@ -16,7 +16,7 @@ const volatile bool may_send;     // the underlay's device can send what encapsu
 // Marks tell the next program what to do with a packet. A veth clears marks and bpf_redirect_peer
 // doesn't, so nothing in another namespace can set them.
 #define RECEIVED (bypass_mark | 1)   // decapsulated; cb[0] to cb[2] have the inner MAC addresses
-#define TO_SEND (bypass_mark | 2)    // to be encapsulated
+#define TO_SEND (bypass_mark | 2)    // to be encapsulated; cb[0] has its priority
 #define FOR_WIRE (bypass_mark | 3)   // encapsulated; cb[0] has the underlay's device
 #define FOR_KERNEL (bypass_mark | 4) // left to the VXLAN device
 
@@ -26,6 +26,7 @@ const volatile bool may_send;     // the underlay's device can send what encapsu
 #define ECN_ECT0 2
 #define PACKET_HOST 0
 #define PAUSE (50 * hold) // of the bypass, after a packet was lost in it
+#define TREATED_NS (30 * 1000000000ull)
 
 struct outer {
 	struct ethhdr eth;
@@ -96,6 +97,17 @@ struct {
 	__type(value, __u64);
 } paused SEC(".maps");
 
+// What the host does with VXLAN that the bypass can't repeat. obstacles.go has the same.
+enum treatment { MARKED, CLASSIFIED, VARIED, TREATMENTS };
+
+// treated has for each treatment the time of CLOCK_MONOTONIC until which the bypass doesn't send.
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, TREATMENTS);
+	__type(key, __u32);
+	__type(value, __u64);
+} treated SEC(".maps");
+
 static __always_inline __u64 *only(void *map)
 {
 	__u32 zero = 0;
@@ -164,11 +176,18 @@ static __always_inline struct copy *copy_of(__u32 network, const void *mac, __u3
 	return c;
 }
 
+// may_bypass tells whether a TCP packet may skip the host's rules. These decide on each new connection,
+// so they get both SYNs. A reset must not overtake packets that wait in the VXLAN device.
+static __always_inline bool may_bypass(const struct headers *h)
+{
+	return !(flags_of(h) & (SYN | RST));
+}
+
 // sendable tells whether the kernel has lately sent such a packet to a peer.
 static __always_inline bool sendable(struct __sk_buff *skb, const struct headers *h, const struct peer *p)
 {
 	__u64 now = bpf_jiffies64();
-	return now < p->sent_until && wire_size(skb, h) <= p->size && skb->len - ETH_HLEN + sizeof(struct outer) <= 0xffff && intact(now);
+	return may_bypass(h) && now < p->sent_until && wire_size(skb, h) <= p->size && skb->len - ETH_HLEN + sizeof(struct outer) <= 0xffff && intact(now);
 }
 
 // heard notes that the kernel has delivered a packet to the VXLAN device.
@@ -247,6 +266,7 @@ int shoal_send(struct __sk_buff *skb)
 		p->host_end = host_end;
 	} else if (!for_kernel && sendable(skb, h, p)) {
 		skb->mark = TO_SEND;
+		skb->cb[0] = skb->priority;
 		return bpf_redirect(way_out, BPF_F_INGRESS); // only an ingress can use bpf_redirect_peer
 	}
 	skb->tc_index = by_kernel;
@@ -274,6 +294,23 @@ static __always_inline const struct tunneled *tunneled_tcp(struct __sk_buff *skb
 	return t;
 }
 
+// differs tells whether the host gave two packets to a peer other next hops, or other outer headers.
+static __always_inline bool differs(const struct outer *a, const struct outer *b)
+{
+	const __u16 *x = (const void *)a->eth.h_dest, *y = (const void *)b->eth.h_dest;
+	return x[0] != y[0] || x[1] != y[1] || x[2] != y[2] || (a->ip.tos ^ b->ip.tos) & ~ECN_CE || a->ip.ttl != b->ip.ttl;
+}
+
+// is_treated notes if a packet got a treatment, and tells whether any packet got it lately. The host's
+// rules may treat only some packets, and would hardly see these while the bypass sends.
+static __always_inline bool is_treated(__u32 treatment, bool got, __u64 ns)
+{
+	__u64 *until = bpf_map_lookup_elem(&treated, &treatment);
+	if (until && got && *until != ns + TREATED_NS)
+		*until = ns + TREATED_NS;
+	return !until || ns < *until;
+}
+
 // shoal_learn is at the egress of the underlay's device. It keeps the headers that the kernel gave
 // a packet of shoal_send. No socket can set tc_index, and forwarded packets have an ingress device.
 SEC("tcx/egress")
@@ -287,10 +324,13 @@ int shoal_learn(struct __sk_buff *skb)
 	if (!p)
 		return TC_ACT_UNSPEC;
 	__u64 now = bpf_jiffies64();
-	// The host's rules may mark VXLAN for its queueing disciplines. The bypass would lose that mark.
-	__u32 size = may_send && !skb->mark ? wire_size(skb, &t->inner) : 0;
+	__u64 ns = bpf_ktime_get_coarse_ns();
+	bool plain = !is_treated(MARKED, skb->mark, ns);
+	plain &= !is_treated(CLASSIFIED, skb->priority && skb->priority != priority_of(&t->inner), ns);
+	plain &= !is_treated(VARIED, p->sent_until && differs(&t->outer, (const void *)p->headers), ns);
+	__u32 size = may_send && plain ? wire_size(skb, &t->inner) : 0;
 	if (now < p->sent_until) {
-		if (size > p->size)
+		if (size > p->size || (!size && p->size))
 			p->size = size;
 		return TC_ACT_UNSPEC;
 	}
@@ -308,7 +348,7 @@ SEC("tcx/ingress")
 int shoal_receive(struct __sk_buff *skb)
 {
 	const struct tunneled *t = tunneled_tcp(skb);
-	if (!t || skb->pkt_type != PACKET_HOST)
+	if (!t || skb->pkt_type != PACKET_HOST || !may_bypass(&t->inner))
 		return TC_ACT_UNSPEC;
 	const struct outer *o = &t->outer;
 	const struct copy *c = copy_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source, 0);

@@ -52,6 +52,7 @@ struct nf_conn {
 #define TCP_CONNTRACK_SYN_SENT 1 // enum tcp_conntrack
 #define TCP_CONNTRACK_SYN_RECV 2
 #define TCP_CONNTRACK_ESTABLISHED 3
+#define TCP_CONNTRACK_CLOSE_WAIT 5
 #define TCP_SYNACK_SET 1 // enum tcp_bit_set
 
 struct bpf_ct_opts___shoal {
@@ -77,10 +78,9 @@ extern void bpf_ct_set_timeout(struct nf_conn___init *, __u32) __ksym;
 extern int bpf_ct_set_nat_info(struct nf_conn___init *, union nf_inet_addr *, int, enum nf_nat_manip_type) __ksym __weak;
 extern struct nf_conn *bpf_ct_insert_entry(struct nf_conn___init *) __ksym;
 
-const volatile __u32 tcp_left; // jiffies that conntrack must still remember a connection for
-const volatile __u32 udp_left;
+const volatile __u32 udp_left; // jiffies that conntrack must still remember a UDP stream for
 // How long conntrack remembers a TCP connection that is open, or that one side has closed. 0: the
-// programs change no entry.
+// programs leave TCP to conntrack.
 const volatile __u32 open_ms, half_closed_ms;
 const volatile __u32 hz; // jiffies in a second
 
@@ -157,20 +157,8 @@ static __always_inline bool is_open(const struct nf_conn *ct)
 	return open_ms && ct->proto.tcp.state == TCP_CONNTRACK_ESTABLISHED;
 }
 
-// established tells whether conntrack can do without a packet. That ends when a TCP connection
-// closes, because conntrack then shortens the entry's time.
-static __always_inline bool established(struct nf_conn *ct, const struct tracked *c, const struct packet *p)
+// is_half_closed tells whether conntrack has seen one side of a TCP connection close.
+static __always_inline bool is_half_closed(const struct nf_conn *ct)
 {
-	if (!c->assured || p->flags & (SYN | FIN))
-		return false;
-	// Conntrack has missed packets, so it would doubt a reset and keep the entry for hours. If the
-	// connection goes on, its next packet renews the entry.
-	if (p->flags & RST)
-		return is_open(ct) && !bpf_ct_change_timeout(ct, CLOSED_MS);
-	if (p->proto != IPPROTO_TCP)
-		return c->left >= (__s32)udp_left;
-	if (c->left >= (__s32)tcp_left)
-		return true;
-	// Conntrack also shortens it while data is unacknowledged, which in a dialogue is always.
-	return is_open(ct) && c->left > JIFFIES(half_closed_ms) && !bpf_ct_change_timeout(ct, open_ms);
+	return open_ms && ct->proto.tcp.state == TCP_CONNTRACK_CLOSE_WAIT;
 }

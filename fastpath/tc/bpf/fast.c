@@ -1,5 +1,6 @@
 // The programs of package tc: see its documentation. Whatever they aren't sure of goes the long way.
 
+#include "awaited.h"
 #include "brief.h"
 #include "bypass.h"
 #include "conntrack.h"
@@ -71,11 +72,8 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 			welcome(p);
 		return true;
 	}
-	if (p->flags & (FIN | RST)) {
-		struct flow answer = reversed(&c->to);
-		stir(&answer, p->now);
-		stir(&p->flow, p->now);
-	}
+	if (p->flags & (FIN | RST))
+		stir_both(&p->flow, &c->to, p->now);
 	if (!routed(skb, p, c, w) || !established(ct, c, p))
 		return false;
 	if (p->flags == ACK)
@@ -97,6 +95,10 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 	bool foreign = back->dev != p->from;
 	if (foreign && (p->from != vxlan || back->dev != way_out || !p->node))
 		return false;
+	if (p->stalls) {
+		struct flow probes = reversed(&p->flow);
+		stall(&probes, p);
+	}
 	if (host_end && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(skb, p)) {
 		if (p->flags == SYN)
 			busy(p->now);
@@ -114,27 +116,41 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 
 // forward passes on a packet that came by device from, or returns TC_ACT_UNSPEC if the packet has to
 // meet the rules.
-static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u32 from, bool bypassed)
+static __always_inline int forward(struct __sk_buff *skb, __u32 from, bool received)
 {
+	struct headers *h = pulled(skb, UDP_HEADERS);
+	if (!h)
+		return TC_ACT_UNSPEC;
+	if (host_end && from == vxlan && !received)
+		heard(h);
 	if (!PLAIN(h->ip) || h->ip.ttl <= 1 || bpf_ntohs(h->ip.tot_len) != skb->len - ETH_HLEN || skb->vlan_present)
 		return TC_ACT_UNSPEC;
 	struct packet p = {
 		.now = bpf_jiffies64(),
 		.flow = flow_of(h),
 		.from = from,
-		.size = wire_size(skb, h),
 		.node = h->eth.h_source[4] << 8 | h->eth.h_source[5],
 		.proto = h->ip.protocol,
-		.bypassed = bypassed,
 	};
-	if (p.proto == IPPROTO_TCP) {
-		p.flags = ((__u8 *)&h->tcp)[13] & (FIN | SYN | RST | ACK);
+	if (p.proto == IPPROTO_UDP) {
+		// The VXLAN device delivers batches, and the program gets all of one before the rules get any.
+		// So a datagram would overtake the fragments before it.
+		if (from == vxlan)
+			return TC_ACT_UNSPEC;
+		p.size = split_size(skb, h, sizeof(h->udp));
+	} else if (p.proto == IPPROTO_TCP && (h = pulled(skb, sizeof(*h)))) {
+		p.size = wire_size(skb, h);
+		p.seq = WORD(h, AT(tcp.seq));
+		p.ack = WORD(h, AT(tcp.ack_seq));
+		p.flags = flags_of(h);
 		p.has_data = skb->len > AT(tcp) + h->tcp.doff * 4;
-	} else if (p.proto != IPPROTO_UDP) {
+		p.stalls = p.flags == ACK && !h->tcp.window;
+		p.bypassed = received || (host_end && from == vxlan && p.flags == SYN && copy_of(vni, h->eth.h_source, 0));
+	} else {
 		return TC_ACT_UNSPEC;
 	}
 	struct way w = {};
-	if (!(p.flags == ACK && recall(&p, &w)) && !find(skb, &p, &w)) {
+	if (!(p.flags == ACK && !p.stalls && recall(&p, &w)) && !find(skb, &p, &w)) {
 		if (p.flags & (SYN | FIN | RST))
 			stir(&p.flow, p.now);
 		return in_sockets && from != vxlan && from != way_out ? rescue(skb) : TC_ACT_UNSPEC;
@@ -144,12 +160,15 @@ static __always_inline int forward(struct __sk_buff *skb, struct headers *h, __u
 	__u32 sum = h->ip.check + bpf_htons(0x0100); // RFC 1141: one hop less
 	h->ip.check = sum + (sum >= 0xffff);
 	h->ip.ttl--;
+	skb->priority = w.hop.dev == vxlan ? priority_of(h) : 0; // as after routing, or after a veth
 	if (!same(&p.flow, &w.to))
 		rewrite(skb, h, p.proto, &p.flow, &w.to);
 	skb->mark = 0;
-	if (w.hop.dev != vxlan)
-		return bpf_redirect_peer(w.hop.dev, 0);
-	return host_end ? encapsulate(skb) : bpf_redirect(vxlan, 0);
+	if (w.hop.dev == vxlan)
+		return host_end ? encapsulate(skb) : bpf_redirect(vxlan, 0);
+	// bpf_redirect_peer overtakes packets that met the rules, which wait in the veth's queue. TCP puts data
+	// back in order, but a reset that overtakes the handshake's ACK hides the connection from its server.
+	return p.proto == IPPROTO_TCP && !(p.flags & RST) ? bpf_redirect_peer(w.hop.dev, 0) : bpf_redirect(w.hop.dev, 0);
 }
 
 // shoal_fast is at the ingress of a network's devices.
@@ -159,8 +178,10 @@ int shoal_fast(struct __sk_buff *skb)
 	__u32 from = skb->ifindex;
 	bool received = false; // by the bypass, in place of the VXLAN device
 	if (host_end && from == way_out) {
-		if (skb->mark == TO_SEND)
+		if (skb->mark == TO_SEND) {
+			skb->priority = skb->cb[0];
 			return encapsulate(skb);
+		}
 		if (skb->mark == RECEIVED) {
 			set_crossing(false);
 			if (!restore_macs(skb))
@@ -173,16 +194,6 @@ int shoal_fast(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	}
 
-	int verdict = TC_ACT_UNSPEC;
-	if (skb->protocol == bpf_htons(ETH_P_IP) && skb->pkt_type == PACKET_HOST) {
-		if (!first(skb, sizeof(struct headers)))
-			bpf_skb_pull_data(skb, sizeof(struct headers));
-		struct headers *h = first(skb, sizeof(*h));
-		if (h) {
-			if (host_end && from == vxlan && !received)
-				heard(h);
-			verdict = forward(skb, h, from, received);
-		}
-	}
+	int verdict = skb->protocol == bpf_htons(ETH_P_IP) && skb->pkt_type == PACKET_HOST ? forward(skb, from, received) : TC_ACT_UNSPEC;
 	return received && verdict == TC_ACT_UNSPEC ? bpf_redirect(vxlan, BPF_F_INGRESS) : verdict;
 }

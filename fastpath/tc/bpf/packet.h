@@ -41,12 +41,14 @@ struct packet {
 	__u64 now; // jiffies
 	struct flow flow;
 	__u32 from; // device
-	__u32 size; // see wire_size
+	__u32 size; // see split_size
+	__be32 seq, ack; // of TCP
 	__u16 node; // that sent it, if it came by VXLAN
 	__u8 proto;
 	__u8 flags; // of TCP
 	bool has_data;
-	bool bypassed; // it came by the host bypass, so an agent runs
+	bool stalls;   // it closes TCP's window
+	bool bypassed; // it came from a peer of the host bypass, so an agent runs
 };
 
 // hop is where a route leads.
@@ -57,6 +59,7 @@ struct hop {
 };
 
 #define AT(field) offsetof(struct headers, field)
+#define UDP_HEADERS (AT(udp) + sizeof(struct udphdr))
 
 // first returns a packet's beginning, or NULL if fewer than size bytes of it are in one piece.
 static __always_inline void *first(struct __sk_buff *skb, __u32 size)
@@ -68,6 +71,14 @@ static __always_inline void *first(struct __sk_buff *skb, __u32 size)
 		     : "r"(skb), "i"(offsetof(struct __sk_buff, data)), "i"(offsetof(struct __sk_buff, data_end))
 		     : "memory");
 	return data + size > end ? NULL : data;
+}
+
+// pulled is first for a packet whose headers may be in pieces. Earlier pointers into it are invalid afterwards.
+static __always_inline void *pulled(struct __sk_buff *skb, __u32 size)
+{
+	if (!first(skb, size))
+		bpf_skb_pull_data(skb, size);
+	return first(skb, size);
 }
 
 // WORD is 32 bits of a packet. The compiler would read and write them in halves, because it knows
@@ -89,13 +100,28 @@ static __always_inline bool is_tcp(const struct headers *h)
 	return h->eth.h_proto == bpf_htons(ETH_P_IP) && PLAIN(h->ip) && h->ip.protocol == IPPROTO_TCP;
 }
 
-// wire_size is the size of the IP packet, or of the packets that it will be split into.
-static __always_inline __u32 wire_size(struct __sk_buff *skb, const struct headers *h)
+static __always_inline __u8 flags_of(const struct headers *h)
+{
+	return ((const __u8 *)&h->tcp)[13] & (FIN | SYN | RST | ACK);
+}
+
+// split_size is the size of the IP packet, or of the packets that it will be split into.
+static __always_inline __u32 split_size(struct __sk_buff *skb, const struct headers *h, __u32 transport_header)
 {
 	__u32 segment = skb->gso_size;
-	if (!segment)
-		return bpf_ntohs(h->ip.tot_len);
-	return sizeof(h->ip) + (h->ip.protocol == IPPROTO_TCP ? h->tcp.doff * 4 : sizeof(h->udp)) + segment;
+	return segment ? sizeof(h->ip) + transport_header + segment : bpf_ntohs(h->ip.tot_len);
+}
+
+// wire_size is the split_size of a TCP packet.
+static __always_inline __u32 wire_size(struct __sk_buff *skb, const struct headers *h)
+{
+	return split_size(skb, h, h->tcp.doff * 4);
+}
+
+// priority_of is the priority that routing gives a packet for its type of service (tc-prio(8)).
+static __always_inline __u32 priority_of(const struct headers *h)
+{
+	return 0x4620 >> (h->ip.tos >> 3 & 3) * 4 & 0xf;
 }
 
 // checksum is that of RFC 1071 over whole words: 0 if they include it.

@@ -44,6 +44,14 @@ static __always_inline void stir(const struct flow *f, __u64 now)
 		*at = now;
 }
 
+// stir_both stirs a flow, and the answers to it. to is the flow after translation.
+static __always_inline void stir_both(const struct flow *f, const struct flow *to, __u64 now)
+{
+	struct flow answer = reversed(to);
+	stir(&answer, now);
+	stir(f, now);
+}
+
 static __always_inline void remember(const struct packet *p, const struct way *w)
 {
 	struct repeat *r = place_of(&recent, RECENT_BITS, &p->flow);

@@ -140,7 +140,6 @@ __noinline int rescue(struct __sk_buff *skb)
 SEC("tc")
 int shoal_rescue(struct __sk_buff *skb)
 {
-	if (!first(skb, sizeof(struct headers)))
-		bpf_skb_pull_data(skb, sizeof(struct headers));
+	pulled(skb, sizeof(struct headers));
 	return rescue(skb);
 }

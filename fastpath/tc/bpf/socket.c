@@ -4,6 +4,8 @@
 #include "servers.h"
 
 #include <linux/in.h>
+#include <asm/socket.h>
+#include <bpf/bpf_core_read.h>
 #include <bpf/bpf_endian.h>
 
 char __license[] SEC("license") = "GPL";
@@ -30,6 +32,29 @@ struct {
 	__type(value, struct caller);
 } callers SEC(".maps");
 
+// The kernel's structure, as far as it is read. It has this field only with CONFIG_MPTCP.
+struct tcp_sock {
+	bool is_mptcp;
+} __attribute__((preserve_access_index));
+
+static __always_inline bool has_option(struct bpf_sock_addr *ctx, int option)
+{
+	int on = 0;
+	return !bpf_getsockopt(ctx, SOL_SOCKET, option, &on, sizeof(on)) && on;
+}
+
+// needs_vip tells whether a socket has to be connected to the virtual IP itself. Another socket with
+// the same port may want a connection to the replica, and the kernel allows only one. A subflow of MPTCP
+// isn't the socket whose peer the program asks for.
+static __always_inline bool needs_vip(struct bpf_sock_addr *ctx)
+{
+	struct bpf_sock *sk = ctx->sk;
+	if (sk->src_port || has_option(ctx, SO_REUSEADDR) || has_option(ctx, SO_REUSEPORT))
+		return true;
+	const struct tcp_sock *tcp = bpf_skc_to_tcp_sock(sk);
+	return tcp && bpf_core_field_exists(tcp->is_mptcp) && BPF_CORE_READ_BITFIELD(tcp, is_mptcp);
+}
+
 // balance returns the address to connect to instead of dst.
 static __always_inline __be32 balance(struct bpf_sock_addr *ctx, __be32 dst)
 {
@@ -39,7 +64,7 @@ static __always_inline __be32 balance(struct bpf_sock_addr *ctx, __be32 dst)
 	if (!c)
 		return dst;
 	struct call call = {{c->vni, dst}};
-	if (dst != c->own)
+	if (dst != c->own && !needs_vip(ctx))
 		call.replica = pick(&call.server);
 	struct call *kept = bpf_sk_storage_get(&calls, ctx->sk, NULL, call.replica ? BPF_SK_STORAGE_GET_F_CREATE : 0);
 	if (!kept)

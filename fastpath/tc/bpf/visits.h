@@ -2,6 +2,7 @@
 // "Visits" in doc.go.
 #pragma once
 
+#include "awaited.h"
 #include "bypass.h"
 #include "conntrack.h"
 #include "routes.h"
@@ -17,6 +18,7 @@
 #define CLIENT_DONE 0x08
 #define SERVER_DONE 0x10
 #define OUTWARD 0x40 // the client is on this node
+#define AWAITING 0x80 // the last packet asks for an answer
 #define DONE (CLIENT_DONE | SERVER_DONE)
 
 struct visit {
@@ -138,5 +140,9 @@ static __always_inline bool visiting(struct __sk_buff *skb, const struct packet 
 		v->until = p->now + hold;
 	}
 	// If the agent has just handed the visit over, conntrack has to see this.
+	if (asks(&p->flow, p))
+		news |= AWAITING;
+	else if (state & AWAITING && !(__sync_fetch_and_and(&v->state, ~AWAITING) & IN_USE))
+		return false;
 	return !(news & ~state) || __sync_fetch_and_or(&v->state, news) & IN_USE;
 }
