@@ -601,7 +601,7 @@ func precondition(format string, args ...any) error {
 
 // Info tells who this node is.
 func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
-	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: a.cfg.FastPathReason, DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
+	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
 	resp.ContainersOk, resp.Containers = a.containers(ctx)
 	resp.Limits = cgroup.Supported().String()
 	if m := a.current(); m != nil {

@@ -3,6 +3,7 @@ package fastpath
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/reconcile"
@@ -15,6 +16,16 @@ import (
 type Dataplane interface {
 	Observe(ctx context.Context, want State) (State, error)
 	Apply(ctx context.Context, op reconcile.Op) error
+}
+
+// Reason adds to a fixed reason which parts of a Dataplane stand back at present, and why. A
+// Dataplane tells that by an optional method StandsBack. d may be nil.
+func Reason(d Dataplane, fixed string) string {
+	s, ok := d.(interface{ StandsBack() []string })
+	if !ok {
+		return fixed
+	}
+	return strings.Join(append([]string{fixed}, s.StandsBack()...), "; ")
 }
 
 // Target is a Dataplane with [Diff] as a reconcile.Target.

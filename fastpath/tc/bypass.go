@@ -13,7 +13,6 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/btf"
 	"github.com/cilium/ebpf/link"
-	"github.com/safchain/ethtool"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -34,19 +33,22 @@ var canBypass = sync.OnceValue(func() bool {
 
 // underlay is the device where VXLAN leaves the node. The zero value stands for no bypass.
 type underlay struct {
-	index   int
-	port    uint16
-	maySend bool
+	index               int
+	name                string
+	addr                netip.Addr
+	port                uint16
+	maySend, mayReceive bool // set by allowed
 }
 
 // host is what was last read of the host's namespace.
 type host struct {
-	stamp    nl.Stamp
-	due      time.Time
-	addr     netip.AddrPort
-	senders  []string // see SendBy
-	underlay underlay
-	ends     map[int]device // of egress links, by index
+	stamp     nl.Stamp
+	due       time.Time
+	addr      netip.AddrPort
+	senders   []string // see SendBy
+	underlay  underlay
+	obstacles obstacles      // see deviceObstacles
+	ends      map[int]device // of egress links, by index
 }
 
 // SendBy sets the function that names the devices that send to the other nodes. The host bypass
@@ -59,7 +61,7 @@ func (d *Dataplane) readHost(addr netip.AddrPort) error {
 	stamp, ok := d.cfg.Notices.At(d.cfg.Host, "")
 	var senders []string
 	if d.senders != nil {
-		if senders = d.senders(); len(senders) != 1 {
+		if senders = d.senders(); len(senders) == 0 {
 			addr = netip.AddrPort{}
 		}
 	}
@@ -72,7 +74,7 @@ func (d *Dataplane) readHost(addr netip.AddrPort) error {
 		if err != nil {
 			return fmt.Errorf("list devices: %w", err)
 		}
-		if h.underlay, err = findUnderlay(addr, senders, links); err != nil {
+		if h.underlay, h.obstacles, err = findUnderlay(addr, senders, links); err != nil {
 			return err
 		}
 		ends, err := readFilters(slices.DeleteFunc(links, func(l netlink.Link) bool { return !strings.HasPrefix(l.Attrs().Name, reserved.DevEgress) }))
@@ -89,38 +91,25 @@ func (d *Dataplane) readHost(addr netip.AddrPort) error {
 }
 
 // findUnderlay finds the Ethernet device that sends. Without senders, that is the one with the address.
-func findUnderlay(addr netip.AddrPort, senders []string, links []netlink.Link) (underlay, error) {
+func findUnderlay(addr netip.AddrPort, senders []string, links []netlink.Link) (underlay, obstacles, error) {
+	none := func(why string) (underlay, obstacles, error) { return underlay{}, obstacles{why, why}, nil }
 	if !addr.IsValid() {
-		return underlay{}, nil
+		return none("")
+	} else if len(senders) > 1 {
+		return none("the routes to other nodes use several devices")
 	}
 	addrs, err := nl.Dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_INET) })
 	if err != nil {
-		return underlay{}, fmt.Errorf("list addresses: %w", err)
+		return underlay{}, obstacles{}, fmt.Errorf("list addresses: %w", err)
 	}
 	i := slices.IndexFunc(addrs, func(a netlink.Addr) bool { return a.IP.Equal(net.IP(addr.Addr().AsSlice())) })
 	for _, l := range links {
 		a := l.Attrs()
 		if i >= 0 && a.EncapType == "ether" && (slices.Contains(senders, a.Name) || senders == nil && a.Index == addrs[i].LinkIndex) {
-			return underlay{index: a.Index, port: addr.Port(), maySend: maySend(l)}, nil
+			return underlay{index: a.Index, name: a.Name, addr: addr.Addr(), port: addr.Port()}, deviceObstacles(l), nil
 		}
 	}
-	return underlay{}, nil
-}
-
-// maySend reports whether a device can send packets that a program has encapsulated. A program can't
-// tell drivers where the outer UDP header is, so cards that offload tunnels get the kernel's packets.
-func maySend(l netlink.Link) bool {
-	if l.Type() == "veth" {
-		return true
-	}
-	e, err := ethtool.NewEthtool()
-	if err != nil {
-		return false
-	}
-	defer e.Close()
-	features, err := e.FeaturesWithState(l.Attrs().Name)
-	offload, known := features["tx-udp_tnl-segmentation"]
-	return err == nil && known && !offload.Available && !offload.Active
+	return none("VXLAN leaves by no Ethernet device")
 }
 
 // attached is the programs on the underlay's device. The device isn't Shoal's, so they are attached
@@ -158,14 +147,20 @@ func (d *Dataplane) attachUnderlay(u underlay) error {
 	c.port, c.maySend = u.port, u.maySend
 	ps := d.programs(c)
 	defer ps.close()
-	for name, at := range map[string]ebpf.AttachType{progLearn: ebpf.AttachTCXEgress, progReceive: ebpf.AttachTCXIngress} {
+	// shoal_learn comes first, because the packets of the bypass pass the other programs, too.
+	places := map[string]link.TCXOptions{progLearn: {Attach: ebpf.AttachTCXEgress, Anchor: link.Head()}}
+	if u.mayReceive {
+		places[progReceive] = link.TCXOptions{Attach: ebpf.AttachTCXIngress, Anchor: link.Tail()}
+	}
+	for name, at := range places {
 		p, err := ps.get(name)
 		if err != nil {
 			return errors.Join(err, d.attached.close())
 		}
 		var l link.Link
 		err = nl.Do(d.cfg.Host, func() (err error) {
-			l, err = link.AttachTCX(link.TCXOptions{Interface: u.index, Program: p, Attach: at, Anchor: link.Tail()})
+			at.Interface, at.Program = u.index, p
+			l, err = link.AttachTCX(at)
 			return err
 		})
 		if err != nil {

@@ -77,10 +77,20 @@ func (c *cluster) settle() {
 	}
 }
 
+const talkRounds = 200
+
+// talk sends talkRounds messages in each direction, in turn.
+func (w world) talk(client, server net.Conn) {
+	w.Helper()
+	for i := range talkRounds {
+		w.send(client, server, 1+i*97%9000)
+		w.send(server, client, 1+i*89%9000)
+	}
+}
+
 // passesBy waits until the rules of some namespaces see few of a connection's packets.
 func (w world) passesBy(client, server net.Conn, namespaces ...string) {
 	w.Helper()
-	const rounds = 200
 	seen := func() (n int) {
 		for _, ns := range namespaces {
 			n += w.count(ns, "passed")
@@ -89,14 +99,11 @@ func (w world) passesBy(client, server net.Conn, namespaces ...string) {
 	}
 	for start := time.Now(); ; {
 		before := seen()
-		for i := range rounds {
-			w.send(client, server, 1+i*97%9000)
-			w.send(server, client, 1+i*89%9000)
-		}
-		if n := seen() - before; n < rounds/2 {
+		w.talk(client, server)
+		if n := seen() - before; n < talkRounds/2 {
 			return
 		} else if time.Since(start) > 20*time.Second {
-			w.Fatalf("the rules of %v saw %d packets of %d messages", namespaces, n, 2*rounds)
+			w.Fatalf("the rules of %v saw %d packets of %d messages", namespaces, n, 2*talkRounds)
 		}
 	}
 }

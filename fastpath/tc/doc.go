@@ -5,6 +5,7 @@
 //
 //   - it is TCP or UDP over IPv4, no fragment, has no IP options, and is no SYN or FIN (but see
 //     Short connections);
+//   - it is no datagram from another node, which could overtake the fragments before it;
 //   - the route to its source leads back to the device that it came from, so no task can use
 //     another's address; or it comes from the node whose published port its connection entered by;
 //   - conntrack knows its connection, has seen both directions, and hasn't seen it close;
@@ -16,9 +17,15 @@
 //
 // # Connection tracking
 //
-// Conntrack sees only some packets of such a connection. So that it forgets none, the program
-// renews a TCP entry whose time has shrunk by a sixteenth, and leaves it a UDP packet every 10 s.
-// After a reset the program leaves the entry 10 s.
+// Conntrack sees only some packets of such a connection. The program leaves it a UDP packet every
+// second, and sets a TCP entry's time itself (bpf/awaited.h):
+//
+//   - 10 s after a reset.
+//   - 300 s after data, or a probe of a closed window, that follows a tenth of a second of silence.
+//     All retransmissions to a peer that has vanished soon are such packets.
+//   - The time of an open connection after any other packet. A peer that is alive answers those that
+//     shorten the time, so the last packet of an idle connection always restores it.
+//
 // Conntrack must not take the packet after those that it missed for one of another connection: see
 // sysctls. These stay when the program is removed, for the connections that used it.
 //
@@ -48,7 +55,12 @@
 //
 // The bypass decides nothing. For each other node and network, it repeats for a tenth of a second
 // what the kernel did with a packet. If the host's firewall drops VXLAN, IPsec encrypts it, or a route
-// leads it to another device, shoal_learn sees no packet, and there is nothing to repeat.
+// leads it to another device, shoal_learn sees no packet, and there is nothing to repeat. SYNs and
+// resets always take the kernel's way, so the host's rules decide on each connection.
+//
+// Where repeating would give another result, the bypass stands back in that direction (obstacles.go). The
+// agent finds filters that it would skip, and rules that have to see each packet. shoal_learn finds
+// rules that mark or classify packets, or treat some differently, and then nothing is sent for 30 s.
 //
 // # Visits
 //
@@ -69,8 +81,9 @@
 //
 // [Sockets] has programs at the root of the control groups (bpf/socket.c). In a task's connect(2)
 // they replace a virtual IP by a replica's address, and getpeername(2) still returns the virtual IP.
-// They know tasks by their network namespaces. They end with the agent, so that they never use replicas
-// that nobody updates. The rules then balance every connection.
+// They know tasks by their network namespaces, and leave out sockets that may share their port, and
+// those of MPTCP. They end with the agent, so that they never use replicas that nobody updates.
+// The rules then balance every connection.
 //
 // Such a connection is bound to its replica. So the program on its task's device does what conntrack
 // would do after the replica's entries were deleted (bpf/rescue.h): it resets the connection, or

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -36,15 +37,18 @@ type Dataplane struct {
 	cfg  Config
 	calm uint32 // see the constant
 
-	senders func() []string // see SendBy
+	senders   func() []string // see SendBy
+	obstacles atomic.Pointer[obstacles]
 
-	mu       sync.Mutex
-	id       uint64               // tells its maps from those of other Dataplanes
-	maps     map[string]*ebpf.Map // all programs that it loads share them
-	read     map[string]reading   // by namespace
-	host     host
-	attached attached
-	visits   visits
+	mu        sync.Mutex
+	id        uint64               // tells its maps from those of other Dataplanes
+	maps      map[string]*ebpf.Map // all programs that it loads share them
+	read      map[string]reading   // by namespace
+	host      host
+	hostRules hostRules
+	underlay  underlay // of host, with what the programs may do there
+	attached  attached
+	visits    visits
 
 	shared    shared // of Config.Sockets, which owns them
 	sharedIDs [2]ebpf.MapID
@@ -76,6 +80,7 @@ func (d *Dataplane) Close() error {
 		err = errors.Join(err, m.Close())
 	}
 	clear(d.maps)
+	d.obstacles.Store(nil)
 	d.id = rand.Uint64()
 	return err
 }
@@ -125,7 +130,8 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 	if err := errors.Join(d.share(), d.readHost(addr)); err != nil {
 		return out, err
 	}
-	if out.Underlay = want.Underlay; !d.attached.is(d.host.underlay) {
+	d.underlay = d.allowed()
+	if out.Underlay = want.Underlay; !d.attached.is(d.underlay) {
 		out.Fault = "the programs on the underlay's device differ"
 	}
 	now := time.Now()
@@ -279,7 +285,7 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) (err error) {
 	defer d.mu.Unlock()
 	switch op := op.(type) {
 	case fastpath.SetUnderlay:
-		err = d.attachUnderlay(d.host.underlay)
+		err = d.attachUnderlay(d.underlay)
 	case fastpath.Set:
 		delete(d.read, op.Want.Netns)
 		if err = d.apply(op.Want); errors.Is(err, fs.ErrNotExist) && !op.Want.Fast {

@@ -411,7 +411,8 @@ func (n *Notices) routeNotice(sp *space, typ uint16, body []byte) {
 	sp.kinds[bits.TrailingZeros8(uint8(k))]++
 	// The host's own routes and neighbours are the host's affair.
 	if sp.id != -1 || k != Routes && k != Neighs {
-		n.stirred(Change{Netns: sp.name}, k == Links)
+		// The host bypass skips a new filter of the host until it is told.
+		n.stirred(Change{Netns: sp.name}, k == Links || k == Qdiscs && sp.id == -1)
 	}
 }
 

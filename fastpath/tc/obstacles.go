@@ -1,0 +1,209 @@
+package tc
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/link"
+	"github.com/safchain/ethtool"
+	"github.com/vishvananda/netlink"
+	vnl "github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/reserved"
+)
+
+// obstacles say why the host bypass would give another result than the host's IP stack, for each
+// direction; "": it wouldn't.
+type obstacles struct{ send, receive string }
+
+func (o obstacles) or(p obstacles) obstacles {
+	return obstacles{cmp.Or(o.send, p.send), cmp.Or(o.receive, p.receive)}
+}
+
+// sentences are for 'shoal info'.
+func (o obstacles) sentences() (out []string) {
+	if o.send != "" && o.send == o.receive {
+		return []string{"the host bypass stands back, because " + o.send}
+	}
+	if o.send != "" {
+		out = append(out, "the host bypass doesn't send, because "+o.send)
+	}
+	if o.receive != "" {
+		out = append(out, "the host bypass doesn't receive, because "+o.receive)
+	}
+	return out
+}
+
+// StandsBack says which parts were not in use at the last Observe, and why. It never waits.
+func (d *Dataplane) StandsBack() []string {
+	if o := d.obstacles.Load(); o != nil {
+		return o.sentences()
+	}
+	return nil
+}
+
+// allowed returns what the programs may do on the underlay's device now, and keeps the reasons.
+func (d *Dataplane) allowed() underlay {
+	u, o := d.host.underlay, d.host.obstacles
+	if u.index != 0 {
+		// The kernel sends no notices of programs, and those of tables don't name the hooks.
+		err := nl.Do(d.cfg.Host, func() error {
+			programs, err := otherPrograms(u)
+			o = o.or(programs)
+			if err = errors.Join(err, d.hostRules.update(u)); err == nil {
+				o = o.or(d.hostRules.obstacles)
+			}
+			return err
+		})
+		if err != nil {
+			o = o.or(unreadable(err))
+		}
+		u.maySend, u.mayReceive = o.send == "", o.receive == ""
+		o.send = cmp.Or(o.send, d.treatment()) // the programs see to this themselves
+	}
+	d.obstacles.Store(&o)
+	return u
+}
+
+func unreadable(err error) obstacles {
+	why := fmt.Sprintf("the host's filters can't be read (%v)", err)
+	return obstacles{why, why}
+}
+
+// deviceObstacles are those that change only with a notice of links or qdiscs. Filters of lower
+// devices are none: they run before the programs on the way in, and after them on the way out. So do
+// the device's own egress filters.
+func deviceObstacles(l netlink.Link) (o obstacles) {
+	name := l.Attrs().Name
+	if offloadsTunnels(l) {
+		o.send = "device " + name + " can offload tunnels"
+	}
+	// netlink.FilterList omits filters that it can't decode.
+	filters, err := nl.Dump(func() ([][]byte, error) {
+		req := vnl.NewNetlinkRequest(unix.RTM_GETTFILTER, unix.NLM_F_DUMP)
+		req.AddData(&vnl.TcMsg{Ifindex: int32(l.Attrs().Index), Parent: ingress})
+		return req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWTFILTER)
+	})
+	if err != nil {
+		return o.or(unreadable(err))
+	} else if len(filters) > 0 {
+		o.receive = "device " + name + " has ingress filters"
+	}
+	return o
+}
+
+// offloadsTunnels reports whether a card may split the packets of the bypass and sum them up. The
+// kernel gives these the same offsets of outer and inner headers as the VXLAN device's (bpf_skb_net_grow),
+// and splits them by those offsets in software. So no fault is known. But no card has been tried, and
+// a wrong one would lose data silently. A veth leaves that work to a kernel, which checks the headers first.
+func offloadsTunnels(l netlink.Link) bool {
+	if l.Type() == "veth" {
+		return false
+	}
+	e, err := ethtool.NewEthtool()
+	if err != nil {
+		return true
+	}
+	defer e.Close()
+	features, err := e.FeaturesWithState(l.Attrs().Name)
+	offload, known := features["tx-udp_tnl-segmentation"]
+	return err != nil || !known || offload.Available || offload.Active
+}
+
+// otherPrograms looks for others' programs at the device's ingress. Those behind shoal_receive would miss
+// packets, and those before it may end the chain.
+func otherPrograms(u underlay) (obstacles, error) {
+	all, err := link.QueryPrograms(link.QueryOptions{Target: u.index, Attach: ebpf.AttachTCXIngress})
+	if err != nil {
+		return obstacles{}, fmt.Errorf("list eBPF programs: %w", err)
+	}
+	for _, a := range all.Programs {
+		p, err := ebpf.NewProgramFromID(a.ID)
+		if err != nil {
+			continue // it has just ended
+		}
+		info, err := p.Info()
+		if err = errors.Join(err, p.Close()); err != nil {
+			return obstacles{}, fmt.Errorf("eBPF program %d: %w", a.ID, err)
+		}
+		if info.Name != progReceive {
+			return obstacles{receive: fmt.Sprintf("device %s has eBPF program %d at its ingress", u.name, a.ID)}, nil
+		}
+	}
+	return obstacles{}, nil
+}
+
+// hostRules is what was last found in the host's nftables.
+type hostRules struct {
+	of         underlay
+	generation uint32
+	next, due  time.Time // the earliest and the latest time of the next reading
+	obstacles
+}
+
+// update reads the tables again if they have changed. It must be called in the host's namespace. Huge
+// tables that change all the time cost it at most a fiftieth of the time.
+func (h *hostRules) update(u underlay) error {
+	generation, err := nft.Generation()
+	start := time.Now()
+	if err != nil || h.of == u && (generation == h.generation && start.Before(h.due) || start.Before(h.next)) {
+		return err
+	}
+	in, out, err := nft.DeviceChains(u.name)
+	if err != nil {
+		return err
+	}
+	rules, err := nft.ReadRules()
+	if err != nil {
+		return err
+	}
+	why := func(chain string, p *nft.Packet, points ...string) string {
+		if chain != "" {
+			return chain + " filters on device " + u.name
+		}
+		p.Untracked, p.IsLocal = true, func(a netip.Addr) bool { return a == u.addr }
+		for _, point := range points {
+			if chain := rules.Meter(point, p); chain != "" {
+				return chain + " has to see each VXLAN packet"
+			}
+		}
+		return ""
+	}
+	udp := []byte{0, 0, byte(u.port >> 8), byte(u.port), 0, 0, 0, 0}
+	other := netip.AddrFrom4([4]byte{192, 0, 2, 1}) // RFC 5737; it stands for any node
+	sent, received := nft.NewPacket(u.addr, other, unix.IPPROTO_UDP, udp), nft.NewPacket(other, u.addr, unix.IPPROTO_UDP, udp)
+	sent.OIF, sent.OIFIndex, received.IIF, received.IIFIndex = u.name, u.index, u.name, u.index
+	o := obstacles{why(out, sent, reserved.Output, reserved.Postrouting), why(in, received, reserved.Prerouting, reserved.Input)}
+	*h = hostRules{u, generation, start.Add(50 * time.Since(start)), start.Add(time.Minute), o}
+	return nil
+}
+
+// treatments are those of bpf/bypass.h, in its order.
+var treatments = []string{
+	"the host's rules mark VXLAN packets",
+	"the host's rules give VXLAN packets a priority",
+	"the host gives packets to one node different headers or next hops",
+}
+
+// treatment says what shoal_learn has lately seen the host do, or returns "".
+func (d *Dataplane) treatment() string {
+	var now unix.Timespec
+	treated := d.maps["treated"]
+	if treated == nil || unix.ClockGettime(unix.CLOCK_MONOTONIC_COARSE, &now) != nil {
+		return ""
+	}
+	for i, text := range treatments {
+		var until int64
+		if treated.Lookup(uint32(i), &until) == nil && now.Nano() < until {
+			return text
+		}
+	}
+	return ""
+}
