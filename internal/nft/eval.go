@@ -26,7 +26,8 @@ type Packet struct {
 	IIFIndex, OIFIndex int
 	Mark               uint32
 
-	// What conntrack knows of its connection, of which it is the first packet.
+	// What conntrack knows of its connection, of which it is the first packet, or the answer to that.
+	Reply     bool
 	Untracked bool
 	CTMark    uint32
 	DNAT      bool           // its destination was translated
@@ -66,6 +67,42 @@ func NewPacket(src, dst netip.Addr, proto byte, l4 []byte) *Packet {
 // Enter has the packet come to another namespace, which knows nothing of its connection.
 func (p *Packet) Enter() {
 	p.Mark, p.CTMark, p.Untracked, p.DNAT, p.To = 0, 0, false, false, p.Dst()
+}
+
+// tcpFlagsAt is where the TCP header has its flags.
+const tcpFlagsAt = 13
+
+// Answer returns the packet that answers p, by no device yet.
+func (p *Packet) Answer() *Packet {
+	a := &Packet{IP: bytes.Clone(p.IP), Reply: true, Untracked: p.Untracked, CTMark: p.CTMark, DNAT: p.DNAT, To: p.To, IsLocal: p.IsLocal, AddrOf: p.AddrOf}
+	a.SetSrc(p.Dst())
+	a.SetDst(p.Src())
+	if at := p.header() + tcpFlagsAt; p.Proto() == unix.IPPROTO_TCP && at < len(a.IP) {
+		a.IP[at] |= 0x10 // ACK
+	}
+	return a
+}
+
+// state is the state of its connection, as a bit.
+func (p *Packet) state() uint32 {
+	switch {
+	case p.Untracked:
+		return ctUntracked
+	case p.Reply:
+		return ctEstablished
+	}
+	return ctNew
+}
+
+// addrType is the type of an address's route (RTN_…).
+func (p *Packet) addrType(a netip.Addr) uint32 {
+	switch {
+	case a.IsMulticast():
+		return unix.RTN_MULTICAST
+	case p.IsLocal(a):
+		return unix.RTN_LOCAL
+	}
+	return unix.RTN_UNICAST
 }
 
 func (p *Packet) v6() bool { return p.IP[0]>>4 == 6 }
@@ -144,6 +181,7 @@ type Decision struct {
 	Changes  []Change
 	Accepts  *Change  // the rule that accepted it last, where the policy would drop it
 	Doubts   []string // rules that may drop it, which can't be told
+	Spares   []string // rules that may have accepted it before it was dropped, which can't be told
 }
 
 // Rules are the tables of a namespace. Its methods read sets when they are looked up, and so
@@ -156,6 +194,11 @@ type Rules struct {
 // ReadRules reads the rules that packets meet in the namespace.
 func ReadRules() (*Rules, error) {
 	ts, err := ReadAll()
+	if err == nil {
+		var legacy []*Table
+		legacy, err = readLegacy()
+		ts = append(ts, legacy...)
+	}
 	return &Rules{tables: slices.DeleteFunc(ts, func(t *Table) bool { return t.Dormant }), elems: map[string][]Elem{}}, err
 }
 
@@ -200,7 +243,7 @@ func (k *Rules) Meet(point string, p *Packet) (Decision, error) {
 	var d Decision
 	translated := false
 	for _, at := range k.at(point, p.v6()) {
-		if at.c.Type == reserved.NAT && (translated || p.Untracked) {
+		if at.c.Type == reserved.NAT && (translated || p.Untracked || p.Reply) {
 			continue
 		}
 		e := &evaluation{rules: k, table: at.t, base: at.c, p: p, d: &d}
@@ -214,6 +257,7 @@ func (k *Rules) Meet(point string, p *Packet) (Decision, error) {
 			v = drops
 		}
 		if v == drops {
+			d.Spares = e.spares
 			return d, nil
 		}
 	}
@@ -238,6 +282,7 @@ type evaluation struct {
 	p          *Packet
 	d          *Decision
 	translated bool
+	spares     []string // see Decision
 	regs       [registers]byte
 	to         string // chain of a jump or goto
 	code       int32  // verdict
@@ -245,6 +290,9 @@ type evaluation struct {
 
 func (e *evaluation) dropped(c *KernelChain, r *KernelRule, rejected bool) {
 	e.d.Dropped, e.d.Rejected, e.d.Table, e.d.Chain = true, rejected, e.table.String(), c.Name
+	if e.table.Legacy {
+		e.d.Table += " of iptables-legacy"
+	}
 	if r != nil {
 		e.d.Handle, e.d.Rule, e.d.Why = r.Handle, Text(e.table.Family, r.Exprs, e.named), r.Reason()
 	}
@@ -309,9 +357,15 @@ func (e *evaluation) rule(c *KernelChain, r *KernelRule) (v verdict, err error) 
 	case errors.Is(err, errNoMatch):
 		return none, nil
 	case errors.Is(err, errUnknown):
-		// What can't be told is taken not to match. That matters if it may drop.
-		if text := Text(e.table.Family, r.Exprs, e.named); strings.Contains(text, "drop") || strings.Contains(text, "reject") {
-			e.d.Doubts = append(e.d.Doubts, fmt.Sprintf("table %s, chain %s: %s", e.table, c.Name, text))
+		// What can't be told is taken not to match. That matters if it may decide.
+		text := Text(e.table.Family, r.Exprs, e.named)
+		has := func(words ...string) bool {
+			return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })
+		}
+		if rule := fmt.Sprintf("table %s, chain %s: %s", e.table, c.Name, text); has("drop", "reject") {
+			e.d.Doubts = append(e.d.Doubts, rule)
+		} else if has("accept", "return", "jump", "goto") {
+			e.spares = append(e.spares, rule)
 		}
 		return none, nil
 	}
@@ -407,33 +461,20 @@ func (e *evaluation) expr(c *KernelChain, r *KernelRule, name string, data []byt
 	case "nat":
 		return e.nat(c, data)
 	case "masq":
-		e.translated = true
-		if e.p.AddrOf != nil {
-			e.p.SetSrc(netip.AddrPortFrom(e.p.AddrOf(e.p.OIFIndex, e.p.v6()), 0))
-		}
-		e.changed(c, "source becomes "+e.p.Src().Addr().String()+" (masquerade)")
-		return accepts, nil
+		return e.masquerade(c), nil
 	case "redir":
-		e.translated, e.p.DNAT = true, true
+		var port uint16
 		if reg := at(unix.NFTA_REDIR_REG_PROTO_MIN); reg != nil {
-			e.p.SetDst(netip.AddrPortFrom(netip.Addr{}, binary.BigEndian.Uint16(e.reg(reg))))
+			port = binary.BigEndian.Uint16(e.reg(reg))
 		}
-		e.changed(c, fmt.Sprintf("redirect to port %d of this machine", e.p.Dst().Port()))
-		return accepts, nil
+		return e.redirect(c, port), nil
 	case "reject":
 		e.dropped(c, r, true)
 		return drops, nil
 	case "match":
 		return none, e.match(cstr(at(nftaMatchName)), at(nftaMatchInfo))
 	case "target":
-		switch cstr(at(nftaMatchName)) {
-		case "REJECT":
-			e.dropped(c, r, true)
-			return drops, nil
-		case "LOG", "NFLOG", "TCPMSS":
-			return none, nil
-		}
-		return none, errUnknown
+		return e.target(c, r, cstr(at(nftaMatchName)), at(nftaMatchInfo))
 	default:
 		return none, errUnknown
 	}
@@ -574,12 +615,11 @@ func (e *evaluation) ct(c *KernelChain, data []byte) error {
 	var v []byte
 	switch key {
 	case unix.NFT_CT_STATE:
-		v = u32(ctNew)
-		if p.Untracked {
-			v = u32(ctUntracked)
-		}
+		v = u32(p.state())
 	case unix.NFT_CT_DIRECTION:
-		v = []byte{0}
+		if v = []byte{0}; p.Reply {
+			v[0] = 1
+		}
 	case unix.NFT_CT_STATUS:
 		v = u32(0)
 		if p.DNAT {
@@ -614,8 +654,9 @@ func (e *evaluation) ct(c *KernelChain, data []byte) error {
 
 // States of a connection (NF_CT_STATE_BIT, and NF_CT_STATE_UNTRACKED_BIT).
 const (
-	ctNew       = 8
-	ctUntracked = 64
+	ctEstablished = 2
+	ctNew         = 8
+	ctUntracked   = 64
 )
 
 func (e *evaluation) fib(data []byte) error {
@@ -626,14 +667,7 @@ func (e *evaluation) fib(data []byte) error {
 	if u32of(Attr(data, unix.NFTA_FIB_FLAGS))&unix.NFTA_FIB_F_SADDR != 0 {
 		a = e.p.Src().Addr()
 	}
-	typ := uint32(unix.RTN_UNICAST)
-	switch {
-	case a.IsMulticast():
-		typ = unix.RTN_MULTICAST
-	case e.p.IsLocal(a):
-		typ = unix.RTN_LOCAL
-	}
-	e.load(Attr(data, unix.NFTA_FIB_DREG), u32(typ))
+	e.load(Attr(data, unix.NFTA_FIB_DREG), u32(e.p.addrType(a)))
 	return nil
 }
 
@@ -650,19 +684,48 @@ func (e *evaluation) nat(c *KernelChain, data []byte) (verdict, error) {
 	if reg := Attr(data, unix.NFTA_NAT_REG_PROTO_MIN); reg != nil {
 		port = binary.BigEndian.Uint16(e.reg(reg))
 	}
+	return e.translate(c, u32of(Attr(data, unix.NFTA_NAT_TYPE)) == unix.NFT_NAT_DNAT, netip.AddrPortFrom(a, port)), nil
+}
+
+// translate changes the destination, or the source.
+func (e *evaluation) translate(c *KernelChain, dst bool, to netip.AddrPort) verdict {
 	e.translated = true
-	to := netip.AddrPortFrom(a, port)
-	if u32of(Attr(data, unix.NFTA_NAT_TYPE)) == unix.NFT_NAT_DNAT {
+	if dst {
 		e.p.SetDst(to)
 		e.p.DNAT = true
 		e.changed(c, "destination becomes "+End(e.p.Dst()))
-		return accepts, nil
-	}
-	if a != e.p.Src().Addr() {
+	} else if to.Addr() != e.p.Src().Addr() {
 		e.p.SetSrc(to)
 		e.changed(c, "source becomes "+End(e.p.Src()))
 	}
-	return accepts, nil
+	return accepts
+}
+
+func (e *evaluation) masquerade(c *KernelChain) verdict {
+	e.translated = true
+	if e.p.AddrOf != nil {
+		e.p.SetSrc(netip.AddrPortFrom(e.p.AddrOf(e.p.OIFIndex, e.p.v6()), 0))
+	}
+	e.changed(c, "source becomes "+e.p.Src().Addr().String()+" (masquerade)")
+	return accepts
+}
+
+// redirect sends the packet to the address of the device that it came by, or to loopback.
+func (e *evaluation) redirect(c *KernelChain, port uint16) verdict {
+	p := e.p
+	e.translated, p.DNAT = true, true
+	var to netip.Addr
+	switch {
+	case p.IIF != "" && p.AddrOf != nil:
+		to = p.AddrOf(p.IIFIndex, p.v6())
+	case p.IIF == "" && p.v6():
+		to = netip.IPv6Loopback()
+	case p.IIF == "":
+		to = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	}
+	p.SetDst(netip.AddrPortFrom(to, port))
+	e.changed(c, fmt.Sprintf("redirect to port %d of this machine", p.Dst().Port()))
+	return accepts
 }
 
 // End writes an address, with its port if there is one.
@@ -743,35 +806,4 @@ func (s *KernelSet) within(x *Elem, key []byte) bool {
 		at += int(n+3) &^ 3
 	}
 	return len(s.Fields) > 0
-}
-
-// match is a match of iptables, as iptables-nft puts it into a rule.
-func (e *evaluation) match(name string, info []byte) error {
-	ports := func(invert byte) error {
-		if len(info) < 8 || !e.p.hasPorts() {
-			return errNoMatch
-		}
-		in := func(at int, port uint16) bool {
-			return port >= binary.NativeEndian.Uint16(info[at:]) && port <= binary.NativeEndian.Uint16(info[at+2:])
-		}
-		if in(0, e.p.Src().Port()) == (invert&1 != 0) || in(4, e.p.Dst().Port()) == (invert&2 != 0) {
-			return errNoMatch
-		}
-		return nil
-	}
-	switch name {
-	case "comment":
-		return nil
-	case "udp": // struct xt_udp of linux/netfilter/xt_tcpudp.h
-		if e.p.Proto() != unix.IPPROTO_UDP || len(info) < 9 {
-			return errNoMatch
-		}
-		return ports(info[8])
-	case "tcp": // struct xt_tcp
-		if e.p.Proto() != unix.IPPROTO_TCP || len(info) < 12 {
-			return errNoMatch
-		}
-		return ports(info[11])
-	}
-	return errUnknown
 }

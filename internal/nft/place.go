@@ -23,6 +23,9 @@ func (t *Table) Tool() string {
 	if name == "" || !slices.Contains([]string{"filter", "mangle", "nat", "raw", "security"}, t.Name) {
 		return ""
 	}
+	if t.Legacy {
+		return name + "-legacy"
+	}
 	for _, c := range t.Chains {
 		if c.Hook >= 0 && c.Name != strings.ToUpper(c.At()) {
 			return ""

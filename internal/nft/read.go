@@ -20,6 +20,7 @@ type Table struct {
 	Family  nftables.TableFamily
 	Name    string
 	Dormant bool // none of its chains is used
+	Legacy  bool // of iptables-legacy; a rule's handle is its position
 	Chains  map[string]*KernelChain
 	Sets    map[string]*KernelSet
 }
