@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	goruntime "runtime"
 	"slices"
 	"strconv"
@@ -22,6 +23,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -272,7 +274,7 @@ func (m *member) start() error {
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
 	m.tasks = &tasks{rt: m.cfg.Runtime, dns: m.dns, instance: m.cfg.Instance, hostAddr: m.ident.dataPath(), search: m.cfg.SearchDomains,
 		log: m.log, plumbing: m, poll: m.cfg.Poll, runners: map[string]*runner{}, docker: m.cfg.Docker, dockerSocket: m.cfg.DockerSocket, dockerGroup: m.cfg.SocketGroup}
-	m.tasks.count = m.countTask
+	m.tasks.count, m.tasks.owners = m.countTask, ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks"))
 	m.startRequests()
 	m.tasks.begin(m.ctx)
 

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
@@ -85,6 +86,7 @@ type tasks struct {
 	plumbing plumbing
 	count    func(spec.Task, time.Time) // reads a task's counters before its namespace is removed; may be nil
 	poll     time.Duration              // see Config.Poll
+	owners   ownnet.Records
 
 	docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
 	dockerSocket string       // of the agent; empty: it has none
@@ -145,7 +147,7 @@ type hostsLine struct {
 // and those it is leaving that still drain. tasks.mu is held.
 func (r *runner) attachments() []spec.Attachment {
 	if !slices.ContainsFunc(r.task.Attachments, func(a spec.Attachment) bool { return len(a.Addrs) == 0 || a.Leaving != 0 }) {
-		return r.task.Attachments // which are replaced, never changed
+		return withoutIPv6(r.task.Spec, r.task.Attachments) // which are replaced, never changed
 	}
 	var out []spec.Attachment
 	for _, a := range r.task.Attachments {
@@ -153,7 +155,7 @@ func (r *runner) attachments() []spec.Attachment {
 			out = append(out, a)
 		}
 	}
-	return out
+	return withoutIPv6(r.task.Spec, out)
 }
 
 // keptTask is what the runtime keeps of a task, for adoption.
@@ -178,6 +180,13 @@ func (m *tasks) adopt(ctx context.Context, known []spec.Task) error {
 	have, err := m.rt.List(ctx)
 	if err != nil {
 		return fmt.Errorf("find running tasks: %w", err)
+	}
+	var ids []string
+	for _, st := range have {
+		ids = append(ids, st.ID)
+	}
+	if err := m.owners.Keep(ids); err != nil {
+		m.log.Warn("can't remove the records of tasks that are gone", "error", err)
 	}
 	for _, st := range have {
 		var kept keptTask
@@ -808,7 +817,10 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		r.task.Spec = t.Spec
 		r.mu.Unlock()
 	}
-	sb := spec.Sandbox{Task: t.ID, Name: t.Name, Foreign: t.Spec.Owner.Foreign()}
+	if err := r.needsIPv6(t); err != nil && !running {
+		return err
+	}
+	sb := spec.Sandbox{Task: t.ID, Name: t.Name, Foreign: t.Spec.Owner.Foreign(), Handover: r.handover(t, running), NoLoopback6: t.Spec.DisablesIPv6("lo")}
 	if found != nil {
 		sb.Netns, sb.DNSPort = found.Sandbox.Netns, found.Sandbox.DNSPort
 	} else {
@@ -875,11 +887,15 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		}
 	})
 
+	if err := r.takeShared(ctx, t); err != nil && !running && r.unwanted() == "" {
+		return err
+	}
 	if !running {
 		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.plumbing.wired(ctx, t) })
 		if err != nil && r.unwanted() == "" {
 			return err
 		}
+		r.noteWired(joined(t.Attachments), false)
 		err = r.whileWanted(ctx, routeTimeout, r.told)
 		if err != nil {
 			r.log.Debug("starting a task before every node confirmed its route", "task", t.Name, "missing", err)
@@ -1165,7 +1181,7 @@ func (r *runner) rewire(ctx context.Context) bool {
 		r.mu.Lock()
 		t, told, target := r.task, r.status.Wired, r.detached
 		var on []netip.Addr
-		for _, a := range t.Attachments {
+		for _, a := range withoutIPv6(t.Spec, t.Attachments) {
 			if a.Leaving > r.detached {
 				r.mu.Unlock()
 				return false
@@ -1203,6 +1219,7 @@ func (r *runner) rewire(ctx context.Context) bool {
 		r.plumbing.publish()
 		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.plumbing.wired(ctx, t) })
 		if err == nil && joins {
+			r.noteWired(target, false)
 			// Whoever connected it expects it to be found.
 			if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {
 				r.log.Debug("connected a task before every node confirmed its route", "task", t.Name, "missing", err)
@@ -1326,7 +1343,12 @@ func (r *runner) takeDown(ctx context.Context) {
 			stop()
 		}
 	}
-	r.insist(ctx, "the task's sandbox can't be removed; trying again", r.rt.Release)
+	if !r.insist(ctx, "the task's sandbox can't be removed; trying again", r.rt.Release) {
+		return
+	}
+	if err := r.owners.Forget(r.id); err != nil {
+		r.log.Warn("can't remove a task's record", "task", r.name(), "error", err)
+	}
 }
 
 // insist calls fn with the task until it succeeds, and says what of each failure; false: ctx
@@ -1373,7 +1395,7 @@ func (r *runner) serveDNS(ctx context.Context) error {
 func (r *runner) sees() {
 	t := r.task
 	a := &dns.Asker{Task: t.ID, Host: r.hostAddr, Netns: r.ns, NDots: ndots(t.Spec.DNSOptions), NoForward: true}
-	for _, at := range t.Attachments {
+	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
 		if at.Leaving != 0 {
 			continue
 		}
@@ -1473,7 +1495,7 @@ func hosts(t spec.Task, node netip.Addr) []byte {
 		}
 		fmt.Fprintf(&b, "%s\t%s\n", addr, name)
 	}
-	for _, a := range t.Attachments {
+	for _, a := range withoutIPv6(t.Spec, t.Attachments) {
 		for _, ip := range a.Addrs {
 			fmt.Fprintf(&b, "%s\t%s\n", ip, hostname(t))
 		}

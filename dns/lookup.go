@@ -161,7 +161,7 @@ func (z *Zone) on(buf []target, network, name, node string) ([]target, bool) {
 		switch c.kind {
 		case claimService, claimReplicas:
 			if c.kind == claimService && node == "" && len(c.unit.vips) > 0 {
-				out = append(out, target{c.unit.name, network, c.unit.vips})
+				out = append(out, target{c.unit.name, network, c.unit.answers})
 				continue
 			}
 			here = true // a service is on every node, with or without a replica

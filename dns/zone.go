@@ -45,7 +45,8 @@ type unit struct {
 	key     unitKey
 	name    string // of the service, lower case; "" where it is unknown
 	vips    []netip.Addr
-	aliases []string // lower case
+	answers []netip.Addr // vips, without those of IPv6 if the replicas have it switched off
+	aliases []string     // lower case
 	eps     []*endpoint
 }
 
@@ -218,6 +219,11 @@ func (c *unitChange) apply(k unitKey, old *unit) *unit {
 	}
 	if u.name == "" && len(u.eps) == 0 {
 		return nil
+	}
+	u.answers = u.vips
+	if len(u.eps) > 0 && slices.ContainsFunc(u.vips, netip.Addr.Is6) &&
+		!slices.ContainsFunc(u.eps, func(e *endpoint) bool { return slices.ContainsFunc(e.addrs, netip.Addr.Is6) }) {
+		u.answers = slices.DeleteFunc(slices.Clone(u.vips), netip.Addr.Is6)
 	}
 	return u
 }

@@ -103,7 +103,7 @@ func maySocket(n spec.Network) bool { return Eligible(n) && n.Driver != spec.Dri
 // DesiredSockets returns what a View asks of this node's sockets. servers lists those virtual IPs of
 // a network that need no memory of clients or connections.
 //
-// Namespaces of other programs have no callers, because their own rules may look for a virtual IP.
+// Namespaces that their tasks own have no callers, because their own rules may look for a virtual IP.
 // Nor has an incomplete View, whose virtual IPs may lack replicas that the rules still know.
 func DesiredSockets(v *spec.View, servers func(spec.Network) []Server) Sockets {
 	s := Sockets{Complete: v.Complete}
@@ -112,7 +112,7 @@ func DesiredSockets(v *spec.View, servers func(spec.Network) []Server) Sockets {
 	}
 	tasks := map[string][]*spec.Sandbox{} // by network
 	for i := range v.Sandboxes {
-		if b := &v.Sandboxes[i]; !b.Foreign {
+		if b := &v.Sandboxes[i]; !b.Owns() {
 			for _, a := range b.Attachments {
 				tasks[a.Network] = append(tasks[a.Network], b)
 			}

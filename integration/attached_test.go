@@ -152,6 +152,12 @@ func TestForeignNamespace(t *testing.T) {
 	if got, err := box.run("ping", "-I", "10.91.0.200", "-c", "1", "-W", "1", s.task("c").Attachments[0].Addrs[0]); err == nil {
 		t.Errorf("it sends with another's address: %s", got)
 	}
+	// A stateful firewall of its own works, here and in all that follows.
+	if _, err := box.run("nft", "add table inet own; add chain inet own in { type filter hook input priority 0; }; "+
+		"add rule inet own in iifname eth0 tcp sport 80 ct state != established drop"); err != nil {
+		t.Fatal(err)
+	}
+	reach()
 	s.fails("node1", "container of another program", "shoal exec box true")
 	second := s.conf("node2", "other", "{}")
 	if got := box.plugin("ADD", second, id, "eth3", args); len(got.IPs) != 1 || got.Interfaces[0].Name != "eth3" {

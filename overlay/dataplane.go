@@ -39,10 +39,12 @@ type Drop struct {
 // one may stand for any.
 type Change struct{ Netns, Table string }
 
-// Target is a Dataplane with [Diff] as a reconcile.Target.
+// Target is a Dataplane with [Diff] as a reconcile.Target. It leaves to tasks that own their namespace
+// ([State.Handovers]) what it has once put there.
 type Target struct {
 	Dataplane
-	quiet *quiet
+	quiet  *quiet
+	ledger ledger
 }
 
 // quiet is of what Diff had nothing to say last.
@@ -55,22 +57,32 @@ var (
 
 // Same implements reconcile.Comparer.
 func (Target) Same(a, b State) bool {
-	return a.Alike(b) && maps.Equal(a.Owners, b.Owners) && maps.Equal(a.PortOwners, b.PortOwners)
+	return a.Alike(b) && maps.Equal(a.Owners, b.Owners) && maps.Equal(a.PortOwners, b.PortOwners) && maps.Equal(a.Handovers, b.Handovers)
 }
 
 // NewTarget makes a Target.
-func NewTarget(d Dataplane) Target { return Target{d, &quiet{}} }
+func NewTarget(d Dataplane) Target { return Target{d, &quiet{}, ledger{}} }
+
+// Apply implements reconcile.Target.
+func (t Target) Apply(ctx context.Context, op reconcile.Op) error {
+	err := t.Dataplane.Apply(ctx, op)
+	if op, ok := op.(Op); ok {
+		t.ledger.applied(op, err)
+	}
+	return err
+}
 
 // Diff implements reconcile.Target. Between the very two of which it had nothing to say
 // it has nothing to say again; that is each pass in which nothing happened.
-func (t Target) Diff(want, have State, now time.Time) ([]reconcile.Op, time.Time) {
+func (t Target) Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
 	q := t.quiet
 	if want.Is(q.want) && have.Is(q.have) {
 		return nil, time.Time{}
 	}
-	ops, next := Diff(want, have, now)
-	if *q = (quiet{}); len(ops) == 0 && next.IsZero() {
+	resolved := want.Resolve(have)
+	ops := diff(resolved, t.ledger.forgive(resolved, have))
+	if *q = (quiet{}); len(ops) == 0 {
 		*q = quiet{want, have}
 	}
-	return ops, next
+	return ops, time.Time{}
 }

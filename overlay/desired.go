@@ -178,10 +178,13 @@ func (s *State) devSysctls(ns, dev string) {
 func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 	owner := objects.Owner{Kind: objects.Task, ID: b.Task, Name: b.Name}
 	s.Owners[b.Netns] = owner
-	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Foreign})
+	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Owns(), NoLoopback6: b.NoLoopback6})
 	if b.DNSPort != 0 {
-		// Another program's namespace may have rules that expect tracked queries.
-		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: level >= levelStatelessDNS && !b.Foreign})
+		// A task's own rules may expect tracked queries.
+		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: level >= levelStatelessDNS && !b.Owns()})
+	}
+	if b.Handover.Serial != 0 {
+		s.Handovers[b.Netns] = handover(b)
 	}
 	dev := ifName(PortPrefix, b.Task)
 	s.PortOwners[dev] = owner
@@ -202,7 +205,13 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 		s.devSysctls(n.ns, dev)
 		// The task knows its next hop's address, and who asks for it is remembered:
 		// in a table of 1,024 neighbours that all namespaces share.
-		s.Add(Sysctl{n.ns, dev, "net.ipv4.conf." + dev + ".arp_ignore", "8"})
+		arpIgnore := "8"
+		if b.Owns() && !b.Foreign {
+			// This one has NET_ADMIN, and could fill that table anyway. It has to ask once it has
+			// taken its device down, or put it into a bridge.
+			arpIgnore = "1"
+		}
+		s.Add(Sysctl{n.ns, dev, "net.ipv4.conf." + dev + ".arp_ignore", arpIgnore})
 		v4, v6 := false, false
 		for _, x := range addrs {
 			n.taken[x] = true
@@ -239,6 +248,20 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 			}
 		}
 	}
+}
+
+// handover says which devices of a sandbox were set up before.
+func handover(b spec.Sandbox) Handover {
+	if !b.Handover.Started {
+		return Handover{Serial: b.Handover.Serial}
+	}
+	done := []string{noDevice}
+	for i, a := range b.Attachments {
+		if eth, _ := iface(a, i); a.Joined <= b.Handover.Wired {
+			done = append(done, eth)
+		}
+	}
+	return Handover{Serial: b.Handover.Serial, Done: Join(done)}
 }
 
 // levelStatelessDNS is the cluster's feature level from which on DNS queries are redirected without

@@ -133,7 +133,11 @@ func replaces(want, have Object) bool {
 // Where a task's namespace is absent, that alone is reported, not everything
 // that would be in it.
 func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
-	want = want.Resolve(have)
+	return diff(want.Resolve(have), have), time.Time{}
+}
+
+// diff is Diff of a want that is resolved.
+func diff(want, have State) []reconcile.Op {
 	lost := map[[2]string]bool{}    // devices that are made anew, with all they carry
 	absent := map[string]bool{}     // task namespaces
 	unwired := map[[2]string]bool{} // devices of tasks without a namespace
@@ -228,7 +232,7 @@ func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
 	for _, o := range tell {
 		ops = append(ops, Op{Verb: Report, Target: o, Have: o, owner: want.owner(o)})
 	}
-	return ops, time.Time{}
+	return ops
 }
 
 // owner tells whose object o is.

@@ -66,4 +66,10 @@
 // the order in which kinds need each other; that what was on a device is gone
 // when the device must be made anew; and that nothing is removed before the View
 // is complete.
+//
+// # Namespaces that tasks own
+//
+// A task with NET_ADMIN may change all that is in its namespace, also what Shoal has put there. So a
+// [Target] remembers what it has put into such a namespace, and hides from Diff what became of it.
+// The network's end of the task's veth stays Shoal's, and so does all that isolates the task.
 package overlay

@@ -31,7 +31,8 @@ func (m *Memo) Desired(v *spec.View) State { return m.Update(v, spec.ChangedAll,
 // Update returns Desired of a View that differs from the last one in some parts, and on some
 // networks (see spec.View.ChangedOn).
 func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]bool) State {
-	s := State{Overhead: spec.VXLANOverhead(v.Underlay.Addr), UnderlayMTU: v.Underlay.MTU, Owners: map[string]objects.Owner{}, PortOwners: map[string]objects.Owner{}}
+	s := State{Overhead: spec.VXLANOverhead(v.Underlay.Addr), UnderlayMTU: v.Underlay.MTU, Owners: map[string]objects.Owner{}, PortOwners: map[string]objects.Owner{},
+		Handovers: map[string]Handover{}}
 	self, ok := v.Peer(v.Self)
 	if !ok || self.Number < 1 || self.Number > spec.MaxNodes || !v.Underlay.Addr.IsValid() {
 		m.nets = nil

@@ -96,9 +96,11 @@ type Namespace struct {
 type Sandbox struct {
 	Netns string
 	Task  string // ID
-	// Foreign: another program has the namespace. Only what is wanted in it is looked after.
+	// Foreign: the task, or another program, owns the namespace. Only what is wanted in it is observed.
 	Foreign bool
-	Fault   string // observed only: what is wrong with its loopback device
+	// NoLoopback6: lo has no IPv6, even if another device has.
+	NoLoopback6 bool
+	Fault       string // observed only: what is wrong with its loopback device
 }
 
 // Sysctl is one setting.
@@ -178,6 +180,15 @@ type Port struct {
 	Less      int // see VXLAN.Less
 	Fault     string
 	Broken    bool
+	Outer     End // observed only, and only if something is wrong with the pair
+}
+
+// End is the ovns's end of a Port, whatever the task's end is like.
+type End struct {
+	MTU   int
+	Fault string
+	// Alone: the task owns the other end, so only this one is to be mended.
+	Alone bool
 }
 
 // Addr is an address of a device.
@@ -556,6 +567,9 @@ func Join[T cmp.Ordered](in []T) string {
 	return strings.Trim(fmt.Sprint(out), "[]")
 }
 
+// split is the inverse of Join.
+func split(s string) []string { return strings.Fields(s) }
+
 // Prefixes joins prefixes, in order, to what Filter.Subnets holds.
 func Prefixes(ps []netip.Prefix) string {
 	ps = slices.Clone(ps)
@@ -616,6 +630,9 @@ type State struct {
 	// their device in the ovns.
 	Owners     map[string]objects.Owner
 	PortOwners map[string]objects.Owner
+	// Handovers (wanted only) lists the namespaces that their tasks own. A [Target] puts each object
+	// there once.
+	Handovers map[string]Handover
 
 	objects.Set[Object]
 }

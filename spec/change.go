@@ -131,6 +131,7 @@ func differing[T any](a, b []T, order func(a, b *T) int, same func(a, b *T) bool
 
 func (s *Sandbox) equal(o *Sandbox) bool {
 	return s.Foreign == o.Foreign && s.Task == o.Task && s.Service == o.Service && s.Name == o.Name && s.Netns == o.Netns && s.DNSPort == o.DNSPort &&
+		s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
 			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases)

@@ -8,10 +8,12 @@ import (
 // TestSandboxesDifferInEachField fails for a new field that Sandbox.equal doesn't compare.
 func TestSandboxesDifferInEachField(t *testing.T) {
 	a, b := Sandbox{Attachments: []Attachment{{}}}, Sandbox{Attachments: []Attachment{{}}}
-	for _, part := range []any{&b, &b.Attachments[0]} {
+	for _, part := range []any{&b, &b.Attachments[0], &b.Handover} {
 		for field, v := range reflect.ValueOf(part).Elem().Fields() {
 			was := reflect.ValueOf(v.Interface())
 			switch v.Kind() {
+			case reflect.Struct:
+				continue // a part of its own
 			case reflect.Bool:
 				v.SetBool(true)
 			case reflect.String:

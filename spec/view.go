@@ -126,6 +126,8 @@ type Sandbox struct {
 	Attachments []Attachment // in interface order: eth0, eth1, …
 	Ports       []Port       // published on this node, straight to the task (PortHost)
 	DNSPort     uint16       // 127.0.0.11:53 in the task is redirected to 127.0.0.11:DNSPort; 0: not
+	Handover    Handover
+	NoLoopback6 bool // the task's sysctls switch IPv6 off on lo
 }
 
 // Underlay is how this node reaches the others.

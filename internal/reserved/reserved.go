@@ -68,8 +68,6 @@ var (
 	RawOut    = Hook{Host, TableMembers, "untracked-out", Filter, Output, -300, "keeps VXLAN out of conntrack"}
 	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the agent's socket (with NAT only)"}
 	DNSPorts  = Hook{Task, TableTask, "name-server", Filter, Output, -300, "sends DNS queries to the agent's socket and back, without conntrack"}
-	TaskIn    = Hook{Task, TableTask, "untracked-in", Filter, Prerouting, -300, "keeps all but loopback out of conntrack (with NAT only)"}
-	TaskOut   = Hook{Task, TableTask, "untracked-out", Filter, Output, -300, "keeps all but loopback out of conntrack (with NAT only)"}
 
 	// Package policy/nft.
 	Policy = Hook{Network, TablePolicy, "policy", Filter, Prerouting, -90, "refuses connections that no rule of their services allows, after NAT"}
@@ -109,7 +107,7 @@ var (
 )
 
 // Hooks lists all of them.
-var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, TaskIn, TaskOut, Policy,
+var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
 	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away, SourcePorts, SourcePortsOut}
 
 // nftables tables. Those of the host begin with the instance's name.

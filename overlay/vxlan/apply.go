@@ -491,6 +491,32 @@ func (d *Dataplane) putPort(o overlay.Port, replace bool) error {
 		peerNs: o.TaskNetns, peer: o.Eth, peerMAC: o.MAC, mtu: o.MTU, mark: portMark(o.Task, o.Network)}, replace)
 }
 
+// mendOuter mends the ovns's end of a port whose other end the task owns. That end only follows a new
+// MTU, unless the task has set its own.
+func (d *Dataplane) mendOuter(o overlay.Port) error {
+	ov, err := d.in(o.Netns)
+	if err != nil {
+		return err
+	}
+	l, err := ov.h.LinkByName(o.Dev)
+	if err != nil {
+		return fmt.Errorf("device %s: %w", o.Dev, err)
+	}
+	if err := ov.h.LinkSetAlias(l, portMark(o.Task, o.Network)); err != nil {
+		return fmt.Errorf("set alias of device %s: %w", o.Dev, err)
+	}
+	far, err := d.in(o.TaskNetns)
+	if err != nil {
+		return err
+	}
+	if other, err := far.h.LinkByIndex(l.Attrs().ParentIndex); err == nil && paired(l, other) && other.Attrs().MTU == l.Attrs().MTU {
+		if err := far.h.LinkSetMTU(other, o.MTU); err != nil {
+			return fmt.Errorf("set MTU of device %s to %d: %w", other.Attrs().Name, o.MTU, err)
+		}
+	}
+	return ov.mend(l, o.MTU, overlay.LinkMAC)
+}
+
 // ---- addresses, neighbours, routes ----
 
 func kernelAddr(o overlay.Addr, index int) *netlink.Addr {
@@ -627,8 +653,9 @@ func (s *space) kernelRoute(o overlay.Route) (*netlink.Route, error) {
 // putRoute adds a route, in place of one with the same destination and metric,
 // whose ever that is: routes are only put in namespaces that are ours or a
 // task's, and "ip route replace" by hand, without our protocol number, has the
-// same effect on the task as deleting ours.
-func (d *Dataplane) putRoute(o overlay.Route) error {
+// same effect on the task as deleting ours. A task that owns its namespace keeps
+// such a route, unless it was observed as ours.
+func (d *Dataplane) putRoute(o overlay.Route, observed bool) error {
 	s, err := d.in(o.Netns)
 	if err != nil {
 		return err
@@ -637,7 +664,11 @@ func (d *Dataplane) putRoute(o overlay.Route) error {
 	if err != nil {
 		return err
 	}
-	if err := s.h.RouteReplace(r); err != nil {
+	set := s.h.RouteReplace
+	if w := d.grouped.places[o.Netns]; w != nil && w.foreign && !observed {
+		set = s.h.RouteAdd
+	}
+	if err := set(r); err != nil && !nl.Exists(err) {
 		return fmt.Errorf("set %s: %w", o, err)
 	}
 	return nil

@@ -373,10 +373,8 @@ func delGuard(o overlay.Guard) error {
 // redirectRules sends what a task asks 127.0.0.11:53 to the port where its
 // resolver listens, so that the task itself can have port 53 on all addresses.
 //
-// To translate an address the kernel tracks connections, all that the namespace
-// has. Those that are not loopback's are translated by nobody in here: they are
-// spared it, which is an eighth of the cost of a short connection. (IPv6 is not
-// tracked, as nothing asks for it.)
+// To translate an address the kernel tracks all connections of the namespace, as a
+// task's own rules expect it.
 func redirectRules(o overlay.Redirect) nft.Ruleset {
 	if o.Stateless {
 		return statelessRedirect(o.Port)
@@ -393,11 +391,7 @@ func redirectRules(o overlay.Redirect) nft.Ruleset {
 				&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, RegProtoMin: 2},
 			)))
 	}
-	return nft.Ruleset{Family: redirectTable.Family, Name: redirectTable.Name, Chains: []nft.Chain{
-		nft.At(reserved.DNS, rules...),
-		nft.At(reserved.TaskIn, r(nft.IIFNot("lo"), nft.Notrack)),
-		nft.At(reserved.TaskOut, r(nft.OIFNot("lo"), nft.Notrack)),
-	}}
+	return nft.Ruleset{Family: redirectTable.Family, Name: redirectTable.Name, Chains: []nft.Chain{nft.At(reserved.DNS, rules...)}}
 }
 
 func observeRedirect(o overlay.Redirect) (*overlay.Redirect, error) {

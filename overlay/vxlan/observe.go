@@ -48,6 +48,7 @@ type wants struct {
 	network string                  // ID; empty: not an ovns
 	task    string                  // ID; empty: not a task's
 	foreign bool                    // another program has it (overlay.Sandbox)
+	noLo6   bool                    // see overlay.Sandbox
 	v6      bool                    // some of it is IPv6
 	devs    map[string]bool         // see names
 	set     map[overlay.Object]bool // objects, once asked for; see same
@@ -155,7 +156,7 @@ func (d *Dataplane) group(want overlay.State) map[string]*wants {
 		case overlay.Namespace:
 			w.network = o.Network
 		case overlay.Sandbox:
-			w.task, w.foreign = o.Task, o.Foreign
+			w.task, w.foreign, w.noLo6 = o.Task, o.Foreign, o.NoLoopback6
 		case overlay.Addr:
 			w.v6 = w.v6 || o.Prefix.Addr().Is6()
 		case overlay.Route:
@@ -233,7 +234,7 @@ func (d *Dataplane) tell(have *overlay.State, w *wants, p *place) {
 
 // observeSandbox reports a task's namespace, and its loopback device.
 func observeSandbox(w *wants, sn *snap) overlay.Sandbox {
-	o := overlay.Sandbox{Netns: w.ns, Task: w.task, Foreign: w.foreign}
+	o := overlay.Sandbox{Netns: w.ns, Task: w.task, Foreign: w.foreign, NoLoopback6: w.noLo6}
 	lo := sn.link("lo")
 	if lo == nil {
 		return o
@@ -426,6 +427,7 @@ func (d *Dataplane) observeDevices(have *overlay.State, want overlay.State, snap
 			if w, ok := ports[[2]string{n.Netns, name}]; ok && !oursLink(l) {
 				if far := snaps[w.TaskNetns].link(w.Eth); far != nil && far.Attrs().Alias == portMark(w.Task, w.Network) && paired(l, far) {
 					w.MTU, w.Fault = l.Attrs().MTU, "device "+name+" has lost its alias"
+					w.Outer = overlay.End{MTU: w.MTU, Fault: w.Fault}
 					have.Add(w)
 					continue
 				}
@@ -458,6 +460,9 @@ func (d *Dataplane) observeDevices(have *overlay.State, want overlay.State, snap
 							p.Fault = "device " + w.Eth + " has lost its alias"
 						}
 					}
+				}
+				if p.Broken || p.Fault != "" || p.MTU < 0 {
+					p.Outer.MTU, p.Outer.Fault = pairState(l, l, overlay.LinkMAC)
 				}
 				have.Add(p)
 			}

@@ -151,7 +151,7 @@ func (d *Dataplane) read(w *wants, now time.Time) (*place, error) {
 	if err := d.readRoute(w, p, changed, ours); err != nil {
 		return nil, err
 	}
-	if err := d.readInside(w, p, tables, alien && ours, changed); err != nil {
+	if err := d.readInside(w, p, tables, alien && ours && !w.foreign, changed); err != nil {
 		return nil, err
 	}
 	p.stamps, p.valid = stamps, valid

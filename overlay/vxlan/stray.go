@@ -22,13 +22,13 @@ import (
 // What is in our namespaces though nobody wants it, and what the kernel itself
 // should have there and has not.
 //
-// Inside an ovns and a task's namespace everything is Shoal's: a task lacks the
-// capability to change its network. So a rule, a route in whatever table, an address,
+// Inside an ovns everything is Shoal's, and so it is in the namespace of a task that lacks
+// the capability to change its network. So a rule, a route in whatever table, an address,
 // a queueing discipline, a program on a device or an nftables table that none
 // of Shoal's packages makes is taken away, and the rules and the entries of table
 // local that the kernel made are made again. Devices of others stay (one may be a
-// card of the machine) and are reported. A namespace that another program has
-// (overlay.Sandbox.Foreign) is left alone, but for what is wanted there.
+// card of the machine) and are reported. A namespace that its task or another program
+// owns (overlay.Sandbox.Foreign) is left alone.
 //
 // Package vip has addresses labelled lo:vip, and IPv6 addresses of the network,
 // on lo; package ingress rules and tables by its protocol. Both have nftables tables
@@ -75,6 +75,9 @@ func (d *Dataplane) mendOddity(o overlay.Oddity) error {
 
 // readStrays reads what only strays are looked for in.
 func (d *Dataplane) readStrays(w *wants, p *place, s *space, changed nl.Kind) error {
+	if w.foreign {
+		return nil // it may have the routes of a whole Internet
+	}
 	inside := w.network != "" || w.task != ""
 	if changed&nl.Policies != 0 {
 		p.rules, p.ruled = nil, nil
@@ -321,7 +324,7 @@ func (p *place) oddRoutes(w *wants) {
 	}
 	want := loopback
 	if w.task != "" {
-		if want = netip.PrefixFrom(netip.IPv6Loopback(), 128); !w.v6 {
+		if want = netip.PrefixFrom(netip.IPv6Loopback(), 128); !w.v6 || w.noLo6 {
 			return
 		}
 	}

@@ -294,6 +294,9 @@ func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 	case overlay.Egress:
 		return d.putEgress(o, op.Replace)
 	case overlay.Port:
+		if h, _ := op.Have.(overlay.Port); h.Outer.Alone {
+			return d.mendOuter(o)
+		}
 		return d.putPort(o, op.Replace)
 	case overlay.Addr:
 		return d.putAddr(o)
@@ -302,7 +305,7 @@ func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 	case overlay.FDB:
 		return d.putFDB(o)
 	case overlay.Route:
-		return d.putRoute(o)
+		return d.putRoute(o, op.Have != nil)
 	}
 	return fmt.Errorf("%s can't be created", op.Target)
 }
