@@ -186,6 +186,9 @@ func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse 
 	for _, r := range m.data.Overlay.Remarks() {
 		check("kernel", "error", r, "")
 	}
+	if v := m.data.View(); v != nil {
+		report(check, "own network", ownFindings(ctx, a.cfg.Tracer, places(v), v.Underlay.Addr))
+	}
 	if faults := a.cfg.Runtime.Faults(); len(faults) > 0 {
 		for _, name := range slices.Sorted(maps.Keys(faults)) {
 			check("tasks", "error", "task "+name+": "+faults[name], "")

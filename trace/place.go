@@ -32,6 +32,8 @@ type Node struct {
 	// Rules keeps what was read of each namespace's rules for the next packets; nil: they are read
 	// for each.
 	Rules map[string]any
+	// Wires are the addresses of the tasks that own their namespaces.
+	Wires []Wire
 }
 
 // Walker finds out what a node's kernel would do with a packet. Its error is ErrRequest if the request
@@ -50,4 +52,5 @@ const (
 	Dropped   = "dropped"
 	Tunnel    = "tunnel" // to another node
 	Left      = "left"   // by a device of the node
+	Inside    = "inside" // by a device that a task has made, like that of a VPN; the reason says which
 )

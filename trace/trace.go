@@ -283,6 +283,9 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 	if t := src.task; t != nil && client.Ended(t) {
 		return res.no("see 'shoal ps -a'", "task %s has ended", src.label), nil
 	}
+	if owner := c.task(src.task.GetSpec().GetNetworkOf()); owner != nil {
+		src.task = owner // it sends from that task's namespace
+	}
 	dst, ok := c.find(name)
 	if !ok {
 		return res.no("check the name with 'shoal svc ls' and 'shoal ps'; for a host outside of the cluster give its IP address", "%s doesn't resolve: no service, task or node has this name", name), nil
@@ -295,6 +298,8 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 	switch {
 	case src.task != nil:
 		req.Task, on = src.task.Id, src.task.Node
+		_, notAddr := netip.ParseAddr(name)
+		req.ByName = notAddr != nil && dst.node == nil
 	case src.node != nil:
 		on = src.node.Id
 	default:
@@ -479,6 +484,10 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 				p.Verdict = fmt.Sprintf("reaches the virtual IP of %s, which %s answers itself", dst.label, node)
 				p.Hint = "trace to a port to see the ways to the replicas"
 			}
+			return p, nil
+		case Inside:
+			p.Reaches, p.To, p.Verdict = true, resp.Dst, resp.Reason
+			p.Hint = "the trace ends there: what comes after is the task's own network"
 			return p, nil
 		case Refused, Dropped:
 			p.To = c.owner(resp.Dst, node)

@@ -27,6 +27,7 @@ import (
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
 
@@ -47,6 +48,11 @@ type walk struct {
 	host netns.NsHandle // the node's own namespace
 
 	leaves *shoalv1.TraceTunnel // by which the packet leaves to another node
+
+	// Of a namespace that its task owns.
+	mac     string     // to which the network sends the packet
+	entered netip.Addr // its destination as it came in
+	unsure  bool       // it was dropped, unless a rule that isn't understood has accepted it
 }
 
 // hop is where a packet goes on: by the device of an index, which is 0 if the namespace itself
@@ -77,6 +83,11 @@ func (Walker) Walk(ctx context.Context, req *shoalv1.TraceRequest, n trace.Node)
 		}
 		next.to = n.Places[i]
 		w.at = next.to
+		if req.ByName && w.owned() {
+			if resp, err := w.resolves(ctx, req); resp != nil || err != nil {
+				return resp, err
+			}
+		}
 		w.socket()
 	case req.Tunnel != nil:
 		next, err = w.arrive(req.Tunnel)
@@ -92,13 +103,7 @@ func (Walker) Walk(ctx context.Context, req *shoalv1.TraceRequest, n trace.Node)
 			w.drop("the packet goes round in a circle", "check the routes of the namespaces above")
 			break
 		}
-		if w.at.Netns != next.to.Netns {
-			w.p.Enter()
-		}
-		w.at = next.to
-		was := next
-		err = w.do(func() (err error) { next, err = w.visit(was.dev); return err })
-		if errors.Is(err, fs.ErrNotExist) {
+		if err = w.hop(&next); errors.Is(err, fs.ErrNotExist) {
 			w.drop("the namespace of "+w.at.Label+" is missing", "the agent restores it: see 'shoal doctor' on this node")
 			err = nil
 		}
@@ -113,6 +118,16 @@ func (Walker) Walk(ctx context.Context, req *shoalv1.TraceRequest, n trace.Node)
 	w.out.Src, w.out.SrcPort, w.out.Dst, w.out.DstPort = src.Addr().String(), uint32(src.Port()), dst.Addr().String(), uint32(dst.Port())
 	w.out.Choices = uint32(w.p.Choices)
 	return w.out, nil
+}
+
+// hop leads the packet through the next namespace, and sets next to the one after that.
+func (w *walk) hop(next **hop) error {
+	h := *next
+	if w.at.Netns != h.to.Netns {
+		w.p.Enter()
+	}
+	w.at = h.to
+	return w.do(func() (err error) { *next, err = w.visit(h.dev); return err })
 }
 
 // packet makes the packet that a request is about.
@@ -197,6 +212,9 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 		}
 		return true, nil
 	}
+	for _, x := range d.Spares {
+		w.out.Doubts, w.unsure = append(w.out.Doubts, w.at.Label+", "+x), true
+	}
 	verb := "drops"
 	w.out.End = trace.Dropped
 	if d.Rejected {
@@ -222,6 +240,8 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 	switch {
 	case why != "":
 		w.out.Reason = why
+	case w.owned():
+		w.out.Hint = ownHint
 	case ours:
 		w.out.Hint = "see 'shoal doctor' on this node"
 	default:
@@ -263,6 +283,9 @@ func describe(p *nft.Packet) string {
 	if proto == "" {
 		return "ICMP"
 	}
+	if p.Reply {
+		return fmt.Sprintf("the answers from %s %d", proto, p.Src().Port())
+	}
 	return fmt.Sprintf("%s %d", proto, p.Dst().Port())
 }
 
@@ -281,12 +304,21 @@ func (w *walk) visit(index int) (*hop, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the device where the packet comes in: %w", err)
 		}
-		dev = l.Attrs().Name
-		p.IIF = dev
 		if l.Attrs().Flags&net.FlagUp == 0 {
-			w.drop(fmt.Sprintf("device %s of %s is down", dev, w.at.Label), fmt.Sprintf("run '%s'", w.ip("link set %s up", dev)))
+			w.broken(fmt.Sprintf("device %s of %s is down", l.Attrs().Name, w.at.Label), fmt.Sprintf("run '%s'", w.ip("link set %s up", l.Attrs().Name)))
 			return nil, nil
 		}
+		if w.owned() {
+			if l = w.receiver(l); l == nil {
+				return nil, nil
+			}
+			if w.entered = p.Dst().Addr(); !p.IsLocal(w.entered) {
+				w.blame("%s no longer has its address %s", w.at.Label, w.entered)
+				return nil, nil
+			}
+		}
+		dev = l.Attrs().Name
+		p.IIF, p.IIFIndex = dev, l.Attrs().Index
 		if ok, err := w.meet(rules, reserved.Prerouting, p); !ok {
 			return nil, err
 		}
@@ -296,12 +328,12 @@ func (w *walk) visit(index int) (*hop, error) {
 		return nil, nil
 	}
 	if dev == "" {
-		was := p.Dst()
+		was, mark := p.Dst(), p.Mark
 		p.OIF, p.OIFIndex = r.dev, r.index
 		if ok, err := w.meet(rules, reserved.Output, p); !ok {
 			return nil, err
 		}
-		if p.Dst().Addr() != was.Addr() {
+		if p.Dst().Addr() != was.Addr() || p.Mark != mark && w.owned() {
 			if r = w.route(""); r == nil {
 				return nil, nil
 			}
@@ -318,6 +350,11 @@ func (w *walk) visit(index int) (*hop, error) {
 		if ok, err := w.meet(rules, reserved.Input, p); !ok {
 			return nil, err
 		}
+		if w.owned() {
+			if ok, err := w.answers(rules); !ok {
+				return nil, err
+			}
+		}
 		return nil, w.deliver()
 	}
 	p.OIF, p.OIFIndex = r.dev, r.index
@@ -328,6 +365,11 @@ func (w *walk) visit(index int) (*hop, error) {
 	}
 	if ok, err := w.meet(rules, reserved.Postrouting, p); !ok {
 		return nil, err
+	}
+	if dev == "" && w.owned() {
+		if ok, err := w.hearsAnswer(rules); !ok {
+			return nil, err
+		}
 	}
 	w.fastPath(r)
 	return w.send(r)
@@ -399,7 +441,10 @@ func (w *walk) route(dev string) *route {
 		w.out.End = trace.Refused
 		_, host := w.node.Peers[dst]
 		down := w.downDevice()
+		to, wired := w.wireTo()
 		switch {
+		case wired && unplugged(to.Task):
+			w.blame("the device of %s on %s was deleted", to.Task.Label, w.at.Label)
 		case w.notForwarded(dev):
 		case errors.Is(err, unix.EXDEV), errors.Is(err, unix.EINVAL):
 			w.drop(fmt.Sprintf("%s has no route back to %s by %s, so the kernel drops the packet (reverse path filter)", w.at.Label, p.Src().Addr(), dev), "check the routes, and the sysctl net.ipv4.conf.all.rp_filter")
@@ -412,6 +457,9 @@ func (w *walk) route(dev string) *route {
 		default:
 			w.out.Reason = fmt.Sprintf("%s has no route to %s", w.at.Label, dst)
 			w.out.Hint = fmt.Sprintf("see '%s'", w.ip("route"))
+		}
+		if w.owned() {
+			w.out.Hint = ownHint
 		}
 		w.step("routing", "no route to "+dst.String(), "")
 		return nil
@@ -531,6 +579,13 @@ func (w *walk) deliver() error {
 	if err != nil {
 		return err
 	}
+	if dst.Addr() == spec.DNSAddr && dst.Port() == 53 && w.owned() {
+		w.blame("%s has removed the nftables table %s, which leads its queries to the agent", w.at.Label, reserved.TableTask)
+		return nil
+	}
+	if p.DNAT && p.IIF == "lo" && w.owned() {
+		w.out.Hint = fmt.Sprintf("the task's own rules redirect it to its port %d: the trace doesn't follow the program there", dst.Port())
+	}
 	var others []string
 	for _, s := range socks {
 		a := s.Addr().Unmap()
@@ -564,6 +619,14 @@ func (w *walk) send(r *route) (*hop, error) {
 	l, err := netlink.LinkByIndex(r.index)
 	if err != nil {
 		return nil, fmt.Errorf("device %s: %w", r.dev, err)
+	}
+	if to, ok := w.wireTo(); ok && l.Attrs().Flags&net.FlagUp != 0 {
+		if veth, ok := l.(*netlink.Veth); ok {
+			return w.enterOwned(veth, to)
+		}
+	}
+	if w.owned() {
+		return w.leaveOwned(l)
 	}
 	if w.isDown(l) {
 		return nil, nil

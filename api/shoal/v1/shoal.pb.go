@@ -10091,7 +10091,8 @@ type TraceRequest struct {
 	SrcPort       uint32                 `protobuf:"varint,6,opt,name=src_port,json=srcPort,proto3" json:"src_port,omitempty"`
 	Dst           string                 `protobuf:"bytes,7,opt,name=dst,proto3" json:"dst,omitempty"`
 	DstPort       uint32                 `protobuf:"varint,8,opt,name=dst_port,json=dstPort,proto3" json:"dst_port,omitempty"`
-	Pick          uint32                 `protobuf:"varint,9,opt,name=pick,proto3" json:"pick,omitempty"` // which of a load balancer's backends it gets
+	Pick          uint32                 `protobuf:"varint,9,opt,name=pick,proto3" json:"pick,omitempty"`                    // which of a load balancer's backends it gets
+	ByName        bool                   `protobuf:"varint,10,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"` // the task has to resolve a name first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10187,6 +10188,13 @@ func (x *TraceRequest) GetPick() uint32 {
 		return x.Pick
 	}
 	return 0
+}
+
+func (x *TraceRequest) GetByName() bool {
+	if x != nil {
+		return x.ByName
+	}
+	return false
 }
 
 type ProbeRequest struct {
@@ -17858,7 +17866,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1a\n" +
 	"\bprotocol\x18\x05 \x01(\tR\bprotocol\x12 \n" +
 	"\vconnections\x18\x06 \x01(\x04R\vconnections\x12\x18\n" +
-	"\arefused\x18\a \x01(\x04R\arefused\"\xf5\x01\n" +
+	"\arefused\x18\a \x01(\x04R\arefused\"\x8e\x02\n" +
 	"\fTraceRequest\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12-\n" +
 	"\x06tunnel\x18\x02 \x01(\v2\x15.shoal.v1.TraceTunnelR\x06tunnel\x12\x18\n" +
@@ -17868,7 +17876,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bsrc_port\x18\x06 \x01(\rR\asrcPort\x12\x10\n" +
 	"\x03dst\x18\a \x01(\tR\x03dst\x12\x19\n" +
 	"\bdst_port\x18\b \x01(\rR\adstPort\x12\x12\n" +
-	"\x04pick\x18\t \x01(\rR\x04pick\"@\n" +
+	"\x04pick\x18\t \x01(\rR\x04pick\x12\x17\n" +
+	"\aby_name\x18\n" +
+	" \x01(\bR\x06byName\"@\n" +
 	"\fProbeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
 	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"<\n" +
