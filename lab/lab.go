@@ -77,6 +77,9 @@ type Options struct {
 	// from images on all nodes.
 	Containers bool
 	Progress   io.Writer // what is being done, a line each; nil: nowhere
+	// Cable joins a node to the underlay. It puts a device with the given name into each of the two
+	// network namespaces. If it is nil, the devices are a veth pair.
+	Cable func(nodeNetns, device, underlayNetns, port string) error
 }
 
 // Node is one node of a lab.
@@ -312,7 +315,7 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	for i := range l.NodeList {
 		n := &l.NodeList[i]
 		l.say("%s: namespace %s, %s, agent", n.Name, n.Netns, n.Addr)
-		if err := l.makeNode(n); err != nil {
+		if err := l.makeNode(n, o.Cable); err != nil {
 			return nil, err
 		}
 		if err := l.startAgent(n); err != nil {

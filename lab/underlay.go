@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -107,26 +108,42 @@ func addAddr(link netlink.Link, p netip.Prefix) error {
 	return nil
 }
 
-// makeNode makes a node's namespace and plugs it into the bridge.
-func (l *Lab) makeNode(n *Node) error {
-	if err := nl.Create(n.Netns); err != nil {
-		return err
-	}
-	ns, err := nl.Open(n.Netns)
+// vethPair is the default of Options.Cable.
+func vethPair(nodeNetns, device, underlayNetns, port string) error {
+	ns, err := nl.Open(nodeNetns)
 	if err != nil {
 		return err
 	}
 	defer ns.Close()
-	err = nl.Do(l.underlay(), func() error {
+	return nl.Do(underlayNetns, func() error {
+		return netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: port}, PeerName: device, PeerNamespace: netlink.NsFd(ns)})
+	})
+}
+
+// makeNode makes a node's namespace and plugs it into the bridge.
+func (l *Lab) makeNode(n *Node, cable func(nodeNetns, device, underlayNetns, port string) error) error {
+	if err := nl.Create(n.Netns); err != nil {
+		return err
+	}
+	if cable == nil {
+		cable = vethPair
+	}
+	if err := cable(n.Netns, "eth0", l.underlay(), n.Name); err != nil {
+		return fmt.Errorf("%s: add link: %w", n.Name, err)
+	}
+	err := nl.Do(l.underlay(), func() error {
 		br, err := netlink.LinkByName(bridge)
 		if err != nil {
 			return fmt.Errorf("underlay: %s: %w", bridge, err)
 		}
-		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: n.Name, MTU: l.MTU, MasterIndex: br.Attrs().Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns)}
-		if err := netlink.LinkAdd(veth); err != nil {
-			return fmt.Errorf("%s: add link: %w", n.Name, err)
+		port, err := netlink.LinkByName(n.Name)
+		if err != nil {
+			return fmt.Errorf("underlay: %s: %w", n.Name, err)
 		}
-		return netlink.LinkSetUp(veth)
+		if err := errors.Join(netlink.LinkSetMTU(port, l.MTU), netlink.LinkSetMaster(port, br)); err != nil {
+			return fmt.Errorf("%s: plug into the bridge: %w", n.Name, err)
+		}
+		return netlink.LinkSetUp(port)
 	})
 	if err != nil {
 		return err

@@ -61,7 +61,7 @@ func build(t *testing.T, fast bool) world {
 	for _, ns := range []string{"host1", "host2", "net1", "net2", "a", "spy", "b"} {
 		nltest.Add(t, w.prefix+ns)
 	}
-	w.sh(`ip -n @host1 link add u type veth peer name u netns @host2`)
+	nltest.Join(t, w.prefix+"host1", "u", w.prefix+"host2", "u")
 	var far []string
 	for n, tasks := range [][][2]string{{{"a", addrA}, {"spy", addrSpy}}, {{"b", addrB}}} {
 		n++

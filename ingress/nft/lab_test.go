@@ -139,7 +139,7 @@ func newLab(t *testing.T, datapath string) *lab {
 	run(t, "ip -n %s link set br0 up", bridge)
 	wire := func(ns string, i int, a, a6 netip.Addr) {
 		nltest.Add(t, ns)
-		run(t, "ip -n %s link add u0 type veth peer p%d netns %s", ns, i, bridge)
+		nltest.Join(t, ns, "u0", bridge, fmt.Sprint("p", i))
 		run(t, "ip -n %s addr add %s/24 dev u0", ns, a)
 		run(t, "ip -n %s addr add %s/64 dev u0 nodad", ns, a6)
 		run(t, "ip -n %s link set u0 up", ns)

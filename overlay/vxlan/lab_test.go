@@ -90,7 +90,7 @@ func machines(t testing.TB, n int) []*machine {
 		m := &machine{t: t, ns: fmt.Sprintf("%sh%d", prefix, i+1), instance: fmt.Sprintf("%sn%d", prefix, i+1),
 			under: spec.Underlay{Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)}), VXLANPort: 4789}, vni: spec.MinVNI + 1}
 		nltest.Add(t, m.ns)
-		run(t, "ip -n %s link add u0 type veth peer p%d netns %s", m.ns, i+1, bridge)
+		nltest.Join(t, m.ns, "u0", bridge, fmt.Sprint("p", i+1))
 		run(t, "ip -n %s addr add %s/24 dev u0", m.ns, m.under.Addr)
 		run(t, "ip -n %s link set u0 up", m.ns)
 		run(t, "ip -n %s link set p%d master br0 up", bridge, i+1)

@@ -61,3 +61,11 @@ func Add(t testing.TB, name string) {
 		}
 	})
 }
+
+// Join lays a [Cable] between two namespaces.
+func Join(t testing.TB, netns, device, otherNetns, otherDevice string) {
+	t.Helper()
+	if err := Cable(netns, device, otherNetns, otherDevice); err != nil {
+		t.Fatal(err)
+	}
+}
