@@ -115,11 +115,13 @@ var (
 	ctNew     = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
 	// ctOfNobody: neither a reply nor otherwise part of a connection that is
 	// known here. IPVS does not have its connections tracked.
-	ctOfNobody  = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW|expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
-	ctUntracked = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
-	ctOriginal  = ctDirection(0)
-	ctReply     = ctDirection(1)
-	ctOurs      = nft.Rule{Exprs: []expr.Any{
+	ctOfNobody = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW|expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
+	// ctOfIPVS: a packet that IPVS has passed on. IPVS marks a packet as untracked only if conntrack
+	// took it for a new connection (ip_vs_notrack). A FIN, a reset and an ICMP error stay invalid.
+	ctOfIPVS   = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
+	ctOriginal = ctDirection(0)
+	ctReply    = ctDirection(1)
+	ctOurs     = nft.Rule{Exprs: []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: u32(spec.MarkKindMask), Xor: u32(0)},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: u32(spec.NodeMarkBase)},
@@ -349,7 +351,7 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 	)
 	for _, p := range nets {
 		mark = append(mark, r(nft.IIF(vx), saddr(p), foreignDst, ctOfNobody, markHere, nft.Jump("flip-back")))
-		away = append(away, r(nft.OIF(vx), foreignSrc, daddr(p), ctUntracked, nft.Jump("flip-away")))
+		away = append(away, r(nft.OIF(vx), foreignSrc, daddr(p), ctOfIPVS, nft.Jump("flip-away")))
 	}
 	zone := r(nft.IIF(vx), foreignSrc, fromMAC(mapZones), nft.Rule{Exprs: []expr.Any{
 		nft.CTOrig{Key: unix.NFT_CT_ZONE, Reg: 1, Set: true}}})
