@@ -5,7 +5,8 @@
 // break nodes have a lab of their own. SHOAL_BIN names a directory with the
 // binaries (make build); without it they are built. SHOAL_TEST_VM=1 says that
 // the tests run in the virtual machine, on IPVS, where everything is slower and
-// only what depends on the data path is run.
+// only what depends on the data path is run. If that machine has virtio-net cards
+// (vm/run --cables), the nodes use them, and the agents have their default settings.
 package integration
 
 import (
@@ -27,6 +28,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/leftover"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -110,9 +112,10 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// onlyNative skips what does not depend on the data path in the VM.
+// onlyNative skips what does not depend on the data path in the VM. For a VM with cards,
+// scripts/test chooses the tests by their names.
 func onlyNative(t *testing.T) {
-	if inVM {
+	if inVM && !nltest.HasCards() {
 		t.Skip("does not depend on the data path: runs natively")
 	}
 }
@@ -131,12 +134,23 @@ type site struct {
 	*lab.Lab
 }
 
+// forGuest adapts a lab to the VM, if the tests run there.
+func forGuest(o lab.Options) lab.Options {
+	if inVM {
+		o.AgentEnv = append(o.AgentEnv, probeFactor)
+	}
+	if nltest.HasCards() {
+		o.Cable = nltest.Cable
+	} else if inVM {
+		o.DataPath = "ipvs"
+	}
+	return o
+}
+
 func up(t *testing.T, o lab.Options) site {
 	t.Helper()
 	o.Binary = cmp.Or(o.Binary, filepath.Join(bin, "shoal"))
-	if inVM {
-		o.DataPath, o.AgentEnv = "ipvs", append(o.AgentEnv, probeFactor)
-	}
+	o = forGuest(o)
 	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
 	defer cancel()
 	l, err := lab.Up(ctx, o)
@@ -195,10 +209,9 @@ func removeLab(name string) error {
 }
 
 var theLab = sync.OnceValues(func() (*lab.Lab, error) {
-	o := lab.Options{Name: labName("it"), Binary: filepath.Join(bin, "shoal")}
-	if inVM {
-		o.DataPath, o.AgentArgs = "ipvs", []string{"--fast-path=network"} // else sockets would balance, not IPVS
-		o.AgentEnv = []string{probeFactor}
+	o := forGuest(lab.Options{Name: labName("it"), Binary: filepath.Join(bin, "shoal")})
+	if inVM && !nltest.HasCards() {
+		o.AgentArgs = []string{"--fast-path=network"} // else sockets would balance, not IPVS
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
 	defer cancel()
