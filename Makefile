@@ -8,7 +8,7 @@ COUNTS := bin/test-counts
 UNIT := $(shell go list ./... 2>/dev/null | grep -v -e /integration$$)
 VM_TESTS := vip/ipvs integration
 
-.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
+.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -52,6 +52,9 @@ test-e2e: ## the built binary on several nodes
 
 test-vm: ## what needs IPVS, in a QEMU guest
 	@scripts/test vm
+
+test-kernels: ## the data path on Debian's Linux 6.1 and 6.12, over virtio-net (KERNELS=6.12: only this one)
+	@scripts/test kernels
 
 vms: build deb ## three real machines in QEMU, to play with (vm/cluster down)
 	@vm/cluster up --deb bin/package/shoal_*.deb
