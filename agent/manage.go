@@ -40,7 +40,7 @@ func (m *member) keepManager() {
 	}
 	m.wg.Go(func() {
 		said, saidAt, began := "", slog.LevelInfo, time.Now()
-		for m.ctx.Err() == nil && m.role() == spec.RoleManager {
+		for admitted := false; m.ctx.Err() == nil && m.role() == spec.RoleManager; {
 			var lost *control.StoreLostError
 			what, level := "this node can't work as a manager; trying again", slog.LevelWarn
 			if errors.As(err, &lost) && lost.Expected() {
@@ -58,9 +58,11 @@ func (m *member) keepManager() {
 					sleep.For(m.ctx, manageRetry)
 					continue
 				}
-			} else {
+			}
+			if lost == nil || admitted { // a new store that is lost at once is not replaced without a pause
 				sleep.For(m.ctx, manageRetry)
 			}
+			admitted = lost != nil
 			if _, err = m.startManager(false); err == nil {
 				m.log.Info("node is a manager")
 				break

@@ -81,6 +81,7 @@ func (a *assigner) due(st *state.State, now time.Time) bool {
 	case a.sent == 0 || index == 0 || st.UrgentIndex(a.req.Node) > a.sent:
 		return true
 	case index == a.sent:
+		a.listAt = time.Time{} // the stream waits until then
 		return false
 	case a.patient && a.listAt.IsZero():
 		most := time.Duration(st.NodeCount()) * listDelay

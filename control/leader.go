@@ -25,6 +25,7 @@ const planEvery = 25 * time.Millisecond
 func (m *Manager) schedule(ctx context.Context) {
 	var planner state.Planner
 	var rest time.Time
+	fruitless := 0 // schedules in a row that changed nothing
 	for sleep.For(ctx, time.Until(rest)) {
 		changed := m.fsm.next()
 		now := time.Now().UnixMilli()
@@ -36,9 +37,17 @@ func (m *Manager) schedule(ctx context.Context) {
 			}
 		})
 		if len(ops) > 0 {
-			if _, err := m.Propose(ctx, state.Command{Schedule: &state.Schedule{Now: now, Ops: ops}}); err != nil {
+			res, err := m.Propose(ctx, state.Command{Schedule: &state.Schedule{Now: now, Ops: ops}})
+			switch {
+			case err != nil:
 				m.log.Warn("schedule rejected; retrying", "error", err)
 				sleep.For(ctx, 100*time.Millisecond)
+			case res.Applied > 0:
+				fruitless = 0
+			default:
+				// Usually another change came first. If not, the same plan would fill the log.
+				sleep.For(ctx, time.Millisecond<<min(fruitless, 10))
+				fruitless++
 			}
 			continue
 		}

@@ -350,6 +350,7 @@ func (m *Manager) lead(ctx context.Context) {
 			return
 		}
 		m.log.Debug("waiting to replay the log", "error", err)
+		sleep.For(ctx, leaderRetry) // a barrier fails at once while leadership is being transferred
 	}
 	if ctx.Err() != nil {
 		return

@@ -406,8 +406,10 @@ func (l *Loop[W, H]) pass(ctx context.Context) time.Duration {
 		}
 		ops, next := l.target.Diff(want, have, start)
 		ops = l.heed(ops)
-		if !next.IsZero() {
-			wait = min(wait, max(0, time.Until(next)))
+		if next.After(start) {
+			wait = min(wait, time.Until(next))
+		} else if !next.IsZero() {
+			wait = min(wait, backoffMin) // the next Diff may name the same time again
 		}
 		var errs []error
 		for len(ops) > 0 {

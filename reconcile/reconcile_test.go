@@ -424,3 +424,18 @@ func TestAWakeThatAPassHasHeeded(t *testing.T) {
 		t.Error("no pass for what failed")
 	}
 }
+
+// overdue is a world whose Diff always names a time that has passed.
+type overdue struct{ *world }
+
+func (overdue) Diff(_, _ []string, now time.Time) ([]Op, time.Time) {
+	return nil, now.Add(-time.Second)
+}
+
+func TestATimeInThePastCausesNoSpin(t *testing.T) {
+	l := New[[]string, []string]("test", overdue{newWorld()}, Options{})
+	l.Set(nil)
+	if wait := l.pass(t.Context()); wait != backoffMin {
+		t.Errorf("the next pass is in %s, want %s", wait, backoffMin)
+	}
+}

@@ -151,6 +151,8 @@ func (m *Mover) Run(ctx context.Context) {
 	defer m.jobs.Wait()
 	var index, listedAt uint64 // of the last answer, and of the answer before the last list
 	var sent []*shoalv1.VolumeCopy
+	var last *shoalv1.SyncVolumesRequest
+	var lastAt time.Time
 	tick := time.NewTicker(listEvery)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -175,6 +177,11 @@ func (m *Mover) Run(ctx context.Context) {
 			continue
 		}
 		req.Wait = !req.Listed && !result
+		if proto.Equal(req, last) {
+			// The managers may answer at once without taking a result, or cancel each call.
+			sleep.For(ctx, retryEvery-time.Since(lastAt))
+		}
+		last, lastAt = req, time.Now()
 		resp, err := m.call(ctx, req)
 		if err != nil {
 			if connect.CodeOf(err) != connect.CodeCanceled {
