@@ -61,8 +61,9 @@ type ForwarderConfig struct {
 type Forwarder struct {
 	cfg       ForwarderConfig
 	client    *http.Client
-	patient   *http.Client           // in its place on a worker
-	search    singleflight.Group     // for the leader
+	patient   *http.Client       // in its place on a worker
+	search    singleflight.Group // for the leader
+	fruitless fruitless
 	refusal   atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
 	removed   atomic.Bool            // a manager said last that this node is no longer in the cluster
 	attaching chan struct{}          // one element for each call about attached containers in progress
@@ -350,6 +351,10 @@ func (f *Forwarder) findLeader(ctx context.Context, m *Manager) (leader string, 
 	if known != "" {
 		return known, nil
 	}
+	managers := f.cfg.Managers()
+	if silent, ok := f.fruitless.recent(time.Now(), managers); ok {
+		return "", silent
+	}
 	// One search for all calls that wait: each would make its own connections to each manager.
 	type found struct {
 		leader string
@@ -357,6 +362,7 @@ func (f *Forwarder) findLeader(ctx context.Context, m *Manager) (leader string, 
 	}
 	v, _, _ := f.search.Do("", func() (any, error) {
 		leader, silent := f.askManagers(context.WithoutCancel(ctx))
+		f.fruitless.note(time.Now(), leader, managers, silent)
 		return found{leader, silent}, nil
 	})
 	result, _ := v.(found)
