@@ -243,7 +243,7 @@ func (r *Runtime) startForeign(ctx context.Context, id string) error {
 // closeInput tells the executor that no input follows, once the program runs: the
 // input of who attached before may have ended by then.
 func (r *Runtime) closeInput(x runtime.Executor, id string) {
-	for {
+	for wait := 20 * time.Millisecond; ; {
 		st, err := r.Status(r.ctx, id)
 		if err != nil || st.State == runtime.Exited {
 			return
@@ -252,11 +252,12 @@ func (r *Runtime) closeInput(x runtime.Executor, id string) {
 			if err := x.CloseInput(r.ctx, id); !errors.Is(err, runtime.ErrUnavailable) {
 				return
 			}
+			wait = min(2*wait, mindRetry)
 		}
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(wait):
 		}
 	}
 }
