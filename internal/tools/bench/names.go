@@ -22,6 +22,7 @@ import (
 
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/dns/dnstest"
+	"github.com/shoalnet/shoal/internal/proc"
 )
 
 // names measures name servers by a UDP socket, with the table of 10,000
@@ -204,20 +205,10 @@ func (b *bench) measure(self, addr string, pid int, prefix string, rate int) (re
 	return res, after - before, json.Unmarshal(out, &res)
 }
 
-// cpuTime is the CPU time that a process has had, in seconds (proc(5): utime
-// and stime, the 14th and 15th field of stat, in hundredths).
+// cpuTime is the CPU time that a process has had, in seconds.
 func cpuTime(pid int) (float64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	f := strings.Fields(string(b)[strings.LastIndexByte(string(b), ')')+1:])
-	if len(f) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat: %q", pid, b)
-	}
-	u, err1 := strconv.Atoi(f[11])
-	s, err2 := strconv.Atoi(f[12])
-	return float64(u+s) / 100, errors.Join(err1, err2)
+	t, err := proc.CPUTime(pid)
+	return t.Seconds(), err
 }
 
 // serveNames is the server of Shoal's side, until it is killed.
