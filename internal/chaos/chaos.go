@@ -10,7 +10,9 @@
 // (quiet.go): what was acknowledged exists, what was removed or refused does not,
 // every service and task is reached from every node by its name, its VIP, its own
 // address and its published ports, no address is held twice, and every doctor says
-// ok. At the end everything is removed, and nothing may be left (left.go).
+// ok. 'shoal trace' must agree with real connections there (trace.go), also with an
+// obstacle in place (obstacle.go). No agent may spin while faults last (calm.go). At the
+// end everything is removed, and nothing may be left (left.go).
 //
 // What is right is known from what commands were answered (model.go), and measured
 // by requests from inside tasks, not by what the agents say of themselves.
@@ -49,14 +51,14 @@ type Options struct {
 
 // Report is what a run did and found.
 type Report struct {
-	Rounds, Commands, Refused, Doubtful, Faults, Requests int
+	Rounds, Commands, Refused, Doubtful, Faults, Requests, Traces int
 	// Problems are promises that were not kept, each with where and how.
 	Problems []string
 }
 
 func (r Report) String() string {
-	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, %d requests checked: %d problems",
-		r.Rounds, r.Commands, r.Refused, r.Doubtful, r.Faults, r.Requests, len(r.Problems))
+	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, %d requests and %d traces checked: %d problems",
+		r.Rounds, r.Commands, r.Refused, r.Doubtful, r.Faults, r.Requests, r.Traces, len(r.Problems))
 }
 
 // world is a run.
@@ -78,6 +80,7 @@ type world struct {
 	// point; "": none is known yet. marks are the labels that were set to find out.
 	caughtUp string
 	marks    int
+	seen     lists // by the last look for a quiet point
 }
 
 // Run does it. The error is for what kept it from being done, like a lab that does
@@ -221,10 +224,21 @@ func (w *world) round(ctx context.Context) {
 	if len(w.faults) > 0 && w.rng.IntN(2) == 0 {
 		w.askOracle(ctx)
 	}
+	if len(w.faults) > 0 {
+		w.checkCalm(ctx)
+	}
 	for len(w.faults) > 0 && ctx.Err() == nil {
 		w.heal(ctx, w.faults[0])
 	}
-	w.checkQuiet(ctx)
+	if w.checkQuiet(ctx); len(w.Problems) > 0 || ctx.Err() != nil {
+		return
+	}
+	if err := w.checkObstacle(ctx); err != nil && ctx.Err() == nil {
+		w.problem("obstacle: %v", err)
+	}
+	if len(w.Problems) == 0 {
+		w.awaitQuiet(ctx)
+	}
 }
 
 // explain shows how things are where something was found.

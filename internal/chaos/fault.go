@@ -62,6 +62,7 @@ var kinds = []kind{
 	{name: "full-disk", do: (*world).fullDisk},
 	{name: "loss", do: (*world).loss},
 	{name: "data-path", do: (*world).dataPath},
+	{name: "silent-resolver", do: (*world).silentResolver},
 	{name: "lost-store", do: (*world).lostStore},
 	{name: "torn-file", do: (*world).tornFile},
 	{name: "lost-disk", do: (*world).lostDisk},
@@ -165,6 +166,30 @@ func (w *world) labNode(name string) lab.Node {
 		}
 	}
 	return lab.Node{}
+}
+
+// underlay is the namespace between the nodes, and outside of them.
+func (w *world) underlay() string { return "shoal-" + w.o.Name + "-underlay" }
+
+// namespaceOf returns the namespace of a task on a node.
+func (w *world) namespaceOf(node, task string) (string, error) {
+	// A replica's name ends in its ID. That of a single task is followed by it.
+	name := w.labNode(node).Netns + "-task-" + task
+	names, err := nl.List(name)
+	names = slices.DeleteFunc(names, func(n string) bool { return n != name && !strings.HasPrefix(n, name+"-") })
+	if err != nil || len(names) != 1 {
+		return "", fmt.Errorf("%s has namespaces %v, want one: %v", task, names, orNothing(err))
+	}
+	return names[0], nil
+}
+
+// lasting describes the faults that last now.
+func (w *world) lasting() string {
+	var fs []string
+	for _, f := range w.faults {
+		fs = append(fs, f.kind+" "+strings.Join(f.nodes, ","))
+	}
+	return strings.Join(fs, "; ")
 }
 
 func (w *world) killAgent(ctx context.Context) (*fault, error) {
@@ -367,7 +392,7 @@ func (w *world) fullDisk(context.Context) (*fault, error) {
 
 // onTheWay adds rules to what the underlay forwards between nodes.
 func (w *world) onTheWay(ctx context.Context, chain string, rules ...string) (func(context.Context) error, error) {
-	ns := "shoal-" + w.o.Name + "-underlay"
+	ns := w.underlay()
 	lines := append([]string{"add table bridge " + chain, "add chain bridge " + chain + " forward { type filter hook forward priority 1; }"}, rules...)
 	undo := func(ctx context.Context) error {
 		return inNetns(ctx, ns, "nft", "delete", "table", "bridge", chain)

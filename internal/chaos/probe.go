@@ -218,14 +218,13 @@ func (w *world) probe(ctx context.Context, l lists, nodes []string, most int) *f
 			f.add(n+": client", "does not run")
 			continue
 		}
-		_, _, netns := w.node(n)
 		c := l.tasks[i]
-		names, err := nl.List(netns + "-task-" + c.Name + "-")
-		if err != nil || len(names) != 1 {
-			f.add(n+": client", "has namespaces %v, want one: %v", names, orNothing(err))
+		ns, err := w.namespaceOf(n, c.Name)
+		if err != nil {
+			f.add(n+": client", "%v", err)
 			continue
 		}
-		wg.Go(func() { w.probeFrom(ctx, f, n, names[0], c, l, running) })
+		wg.Go(func() { w.probeFrom(ctx, f, n, ns, c, l, running) })
 	}
 	wg.Go(func() { w.probeOutside(ctx, f, l, nodes, running) })
 	wg.Wait()
@@ -297,7 +296,7 @@ func (w *world) direct(ctx context.Context, f *findings, n, ns, task, addr strin
 
 // probeOutside asks published ports of each node from outside.
 func (w *world) probeOutside(ctx context.Context, f *findings, l lists, nodes []string, running map[string][]taskInfo) {
-	ns := "shoal-" + w.o.Name + "-underlay"
+	ns := w.underlay()
 	for _, s := range l.svcs {
 		var hosts []string
 		for _, t := range running[s.ID] {

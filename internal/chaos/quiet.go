@@ -16,10 +16,19 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/lab"
 )
 
-// checkQuiet waits until all is as it must be, and says what is not.
+// checkQuiet makes the checks of a quiet point.
 func (w *world) checkQuiet(ctx context.Context) {
+	if w.awaitQuiet(ctx); len(w.Problems) > 0 || ctx.Err() != nil {
+		return
+	}
+	w.checkTraces(ctx, "in the quiet cluster", w.routes(w.seen))
+}
+
+// awaitQuiet waits until all is as it must be, and says what is not.
+func (w *world) awaitQuiet(ctx context.Context) {
 	start := time.Now()
 	told := start
 	var err error
@@ -58,6 +67,7 @@ func (w *world) quiet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.seen = l
 	if err := w.checkNodes(l.nodes); err != nil {
 		return err
 	}
@@ -333,7 +343,7 @@ func (w *world) keepClients(ctx context.Context, l lists) error {
 			if k >= 0 {
 				cmds = append(cmds, []string{"rm", "-f", name})
 			}
-			cmds = append(cmds, []string{"run", "-d", "--name", name, "--node", n.Name, "--network", "default", "--", w.whoami()})
+			cmds = append(cmds, []string{"run", "-d", "--name", name, "--node", n.Name, "--network", "default", "--dns", lab.Outside.String(), "--", w.whoami()})
 		}
 		for _, net := range sorted(w.model.nets) {
 			if k < 0 || !l.tasks[k].runs() || !slices.ContainsFunc(l.tasks[k].Attachments, func(a onNet) bool { return a.NetworkName == net }) {
@@ -400,11 +410,7 @@ func (w *world) askOracle(ctx context.Context) {
 		case asked < scaled(settled):
 			sleep.For(ctx, time.Second)
 		default:
-			var fs []string
-			for _, f := range w.faults {
-				fs = append(fs, f.kind+" "+strings.Join(f.nodes, ","))
-			}
-			w.problem("with %s, %s after the last command, every doctor says ok, and yet:\n%v", strings.Join(fs, "; "), time.Since(start).Round(time.Second), wrong)
+			w.problem("with %s, %s after the last command, every doctor says ok, and yet:\n%v", w.lasting(), time.Since(start).Round(time.Second), wrong)
 			return
 		}
 	}
