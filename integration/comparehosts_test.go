@@ -90,20 +90,21 @@ var classByRule = hostSetting{"class by a rule", `tc qdisc add dev eth0 root han
 // where it stands back for that, and returns.
 func (p twins) compareHosts() {
 	for _, i := range rand.New(rand.NewPCG(p.seed, 0)).Perm(len(hostSettings)) {
-		s := hostSettings[i]
-		p.compareHost(s, func() { p.says(s.says) })
+		p.compareHost(hostSettings[i])
 		p.says("")
 	}
 	p.inUse()
-	p.compareHost(classByRule, func() {})
-	p.says(classByRule.says)
+	p.compareHost(classByRule)
 }
 
-func (p twins) compareHost(s hostSetting, await func()) {
+func (p twins) compareHost(s hostSetting) {
 	for _, w := range []*twin{p.on, p.off} {
 		w.shell(w.hosts[0], s.add)
+		if err := w.greet(w.routes[routeFar]); err != nil { // some causes show only in packets
+			p.Fatal(err)
+		}
 	}
-	await()
+	p.says(s.says)
 	p.compare(s.name, func(w *twin, rng *rand.Rand, _ sights) error {
 		for range hostConns {
 			c, err := w.connect(w.routes[rng.IntN(routeNear)], nil)

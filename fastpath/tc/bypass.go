@@ -137,8 +137,14 @@ func (a *attached) close() (err error) {
 
 // attachUnderlay moves the programs to a device, or removes them.
 func (d *Dataplane) attachUnderlay(u underlay) error {
+	sent := d.attached.to.maySend
 	if err := d.attached.close(); err != nil || u.index == 0 {
 		return err
+	}
+	if sent && !u.maySend {
+		if err := d.forgetPeers(anyVNI); err != nil {
+			return err
+		}
 	}
 	c, err := baseConstants()
 	if err != nil {

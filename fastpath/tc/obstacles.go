@@ -41,7 +41,7 @@ func (o obstacles) sentences() (out []string) {
 	return out
 }
 
-// StandsBack says which parts were not in use at the last Observe, and why. It never waits.
+// StandsBack says which parts were not in use after the last Observe or Apply, and why. It never waits.
 func (d *Dataplane) StandsBack() []string {
 	if o := d.obstacles.Load(); o != nil {
 		return o.sentences()
@@ -49,8 +49,8 @@ func (d *Dataplane) StandsBack() []string {
 	return nil
 }
 
-// allowed returns what the programs may do on the underlay's device now, and keeps the reasons.
-func (d *Dataplane) allowed() underlay {
+// allowed returns what the programs may do on the underlay's device now, and why not more.
+func (d *Dataplane) allowed() (underlay, *obstacles) {
 	u, o := d.host.underlay, d.host.obstacles
 	if u.index != 0 {
 		// The kernel sends no notices of programs, and those of tables don't name the hooks.
@@ -68,8 +68,7 @@ func (d *Dataplane) allowed() underlay {
 		u.maySend, u.mayReceive = o.send == "", o.receive == ""
 		o.send = cmp.Or(o.send, d.treatment()) // the programs see to this themselves
 	}
-	d.obstacles.Store(&o)
-	return u
+	return u, &o
 }
 
 func unreadable(err error) obstacles {
@@ -144,16 +143,15 @@ func otherPrograms(u underlay) (obstacles, error) {
 type hostRules struct {
 	of         underlay
 	generation uint32
-	next, due  time.Time // the earliest and the latest time of the next reading
+	next       time.Time // the earliest time of the next reading
 	obstacles
 }
 
 // update reads the tables again if they have changed. It must be called in the host's namespace. Huge
-// tables that change all the time cost it at most a fiftieth of the time.
+// tables may change all the time, so it reads at most a thousand rules a second on average.
 func (h *hostRules) update(u underlay) error {
 	generation, err := nft.Generation()
-	start := time.Now()
-	if err != nil || h.of == u && (generation == h.generation && start.Before(h.due) || start.Before(h.next)) {
+	if err != nil || h.of == u && (generation == h.generation || time.Now().Before(h.next)) {
 		return err
 	}
 	in, out, err := nft.DeviceChains(u.name)
@@ -181,7 +179,7 @@ func (h *hostRules) update(u underlay) error {
 	sent, received := nft.NewPacket(u.addr, other, unix.IPPROTO_UDP, udp), nft.NewPacket(other, u.addr, unix.IPPROTO_UDP, udp)
 	sent.OIF, sent.OIFIndex, received.IIF, received.IIFIndex = u.name, u.index, u.name, u.index
 	o := obstacles{why(out, sent, reserved.Output, reserved.Postrouting), why(in, received, reserved.Prerouting, reserved.Input)}
-	*h = hostRules{u, generation, start.Add(50 * time.Since(start)), start.Add(time.Minute), o}
+	*h = hostRules{u, generation, time.Now().Add(time.Duration(rules.Len()) * time.Millisecond), o}
 	return nil
 }
 

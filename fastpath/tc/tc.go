@@ -37,8 +37,8 @@ type Dataplane struct {
 	cfg  Config
 	calm uint32 // see the constant
 
-	senders   func() []string // see SendBy
-	obstacles atomic.Pointer[obstacles]
+	senders   func() []string           // see SendBy
+	obstacles atomic.Pointer[obstacles] // why, once the programs obey it
 
 	mu        sync.Mutex
 	id        uint64               // tells its maps from those of other Dataplanes
@@ -46,7 +46,8 @@ type Dataplane struct {
 	read      map[string]reading   // by namespace
 	host      host
 	hostRules hostRules
-	underlay  underlay // of host, with what the programs may do there
+	underlay  underlay   // of host, with what the programs may do there
+	why       *obstacles // they may not do more
 	attached  attached
 	visits    visits
 
@@ -130,9 +131,11 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 	if err := errors.Join(d.share(), d.readHost(addr)); err != nil {
 		return out, err
 	}
-	d.underlay = d.allowed()
+	d.underlay, d.why = d.allowed()
 	if out.Underlay = want.Underlay; !d.attached.is(d.underlay) {
 		out.Fault = "the programs on the underlay's device differ"
+	} else {
+		d.obstacles.Store(d.why)
 	}
 	now := time.Now()
 	known := map[string]bool{}
@@ -286,6 +289,7 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) (err error) {
 	switch op := op.(type) {
 	case fastpath.SetUnderlay:
 		err = d.attachUnderlay(d.underlay)
+		d.obstacles.Store(d.why)
 	case fastpath.Set:
 		delete(d.read, op.Want.Netns)
 		if err = d.apply(op.Want); errors.Is(err, fs.ErrNotExist) && !op.Want.Fast {

@@ -2,7 +2,6 @@ package nft
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -56,6 +55,16 @@ func DeviceChains(device string) (ingress, egress string, err error) {
 }
 
 func chainName(table, chain string) string { return "chain " + chain + " of table " + table }
+
+// Len returns the number of rules.
+func (k *Rules) Len() (n int) {
+	for _, t := range k.tables {
+		for _, c := range t.Chains {
+			n += len(c.Rules)
+		}
+	}
+	return n
+}
 
 // Meter names a chain of a hook that has to see each packet of a UDP flow over IPv4; "" if there is
 // none. Such a chain decides by rate, amount, chance, size or content, or gives packets to a program.
@@ -150,7 +159,7 @@ func (m *metering) try(c *KernelChain, r *KernelRule) (o outcome) {
 			o.verdict, err = m.expr(c, r, name, data)
 		}
 	})
-	o.matches = err == nil || o.hands && errors.Is(err, errUnknown)
+	o.matches = err == nil
 	return o
 }
 

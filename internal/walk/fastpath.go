@@ -11,20 +11,21 @@ import (
 )
 
 // fastPath says which packets of the connection the programs of package fastpath/tc take. They
-// leave a task's connections to the outside to the rules.
+// leave a task's connections to the outside to the rules, and UDP from other nodes.
 func (w *walk) fastPath(r *route) {
 	p := w.p
 	if w.at.Netns == "" || p.Dst().Addr().Is6() || p.Proto() != unix.IPPROTO_TCP && p.Proto() != unix.IPPROTO_UDP {
 		return
 	}
-	if r.dev != reserved.DevOut && (p.Mark == 0 || p.Mark == spec.NodeMarkBase) {
+	arrives := p.Proto() == unix.IPPROTO_UDP && p.IIF == reserved.DevVXLAN
+	if r.dev != reserved.DevOut && !arrives && (p.Mark == 0 || p.Mark == spec.NodeMarkBase) {
 		if name := fastProgram(p.IIFIndex, netlink.HANDLE_MIN_INGRESS); name != "" {
 			w.step("fast path", "once both sides have answered, the connection's packets bypass these rules", name)
 		}
 	}
 	if r.dev == reserved.DevVXLAN && p.Proto() == unix.IPPROTO_TCP {
 		if name := fastProgram(r.index, netlink.HANDLE_MIN_EGRESS); name != "" {
-			w.step("host bypass", "after the host has passed a packet to or from that node, others may skip the host's rules for 0.1 s", name)
+			w.step("host bypass", "after the host has passed a packet to or from that node, others but SYNs and resets may skip the host's rules for 0.1 s", name)
 		}
 	}
 }

@@ -209,7 +209,7 @@ static __always_inline int to_kernel(struct __sk_buff *skb)
 static __always_inline int encapsulate(struct __sk_buff *skb)
 {
 	struct headers *h = first(skb, sizeof(*h));
-	struct copy *c = h && is_tcp(h) ? copy_of(vni, h->eth.h_dest, wire_size(skb, h)) : NULL;
+	struct copy *c = h && is_tcp(h) && may_bypass(h) ? copy_of(vni, h->eth.h_dest, wire_size(skb, h)) : NULL;
 	if (!c || !sendable(skb, h, &c->peer))
 		return to_kernel(skb);
 	const struct peer *p = &c->peer;
