@@ -52,7 +52,7 @@ func (r *runner) backendEndpoint() (state spec.EndpointState, why string) {
 	case r.backend.listened:
 		return spec.EndpointDraining, notListening
 	}
-	return spec.EndpointIdle, "listens on no port: takes no connections"
+	return spec.EndpointIdle, spec.Idle
 }
 
 // lookAtBackend publishes whether a backend listens. It returns false if the task is no backend.

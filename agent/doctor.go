@@ -140,6 +140,10 @@ func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse 
 	objects, unreached, noLeader := m.doctorObjects(ctx, lists)
 	m.doctorNodes(ctx, noLeader, check)
 	if objects != nil {
+		report(check, "ports", reportedFindings(m.name(), objects.nodes, objects.tasks))
+		report(check, "paths", farPathFindings(m.name(), objects.nodes, m.pathPort()))
+	}
+	if objects != nil && objects.whole {
 		report(check, "names", nameFindings(objects))
 		report(check, "services", serviceFindings(objects))
 		report(check, "volumes", volumeFindings(objects))

@@ -23,10 +23,11 @@ type clusterObjects struct {
 	services []*shoalv1.Service
 	tasks    []*shoalv1.Task
 	volumes  *shoalv1.ListVolumesResponse // nil: the leader doesn't say
+	whole    bool                         // there are more lists than that of the nodes
 }
 
-// doctorObjects asks the leader for its lists, which only managers get: they are nil on a
-// worker, and without lists.
+// doctorObjects asks the leader for its lists, which are nil without lists. A worker gets only
+// the nodes.
 // unreached are the nodes that reported that they don't reach this one over VXLAN.
 // The error says why no leader responds.
 func (m *member) doctorObjects(ctx context.Context, lists bool) (o *clusterObjects, unreached []string, noLeader error) {
@@ -49,19 +50,20 @@ func (m *member) doctorObjects(ctx context.Context, lists bool) (o *clusterObjec
 	if err != nil {
 		return nil, unreached, nil
 	}
+	o = &clusterObjects{nodes: nodes.Msg.Nodes}
 	nets, err := m.client.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
 	if err != nil {
-		return nil, unreached, nil
+		return o, unreached, nil
 	}
 	svcs, err := m.client.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{}))
 	if err != nil {
-		return nil, unreached, nil
+		return o, unreached, nil
 	}
 	tasks, err := m.client.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
 	if err != nil {
-		return nil, unreached, nil
+		return o, unreached, nil
 	}
-	o = &clusterObjects{nodes: nodes.Msg.Nodes, networks: nets.Msg.Networks, services: svcs.Msg.Services, tasks: tasks.Msg.Tasks}
+	o = &clusterObjects{nodes: nodes.Msg.Nodes, networks: nets.Msg.Networks, services: svcs.Msg.Services, tasks: tasks.Msg.Tasks, whole: true}
 	if volumes, err := m.client.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{})); err == nil {
 		o.volumes = volumes.Msg
 	}

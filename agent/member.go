@@ -32,6 +32,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
@@ -76,6 +77,7 @@ type member struct {
 	certWake   chan struct{} // size 1
 	saveWake   chan struct{} // size 1
 	paths      *paths
+	listeners  findings.Watch
 	claims     *claims
 	metrics    *metrics // the agent's; nil: none
 	flows      flowSums
@@ -622,6 +624,7 @@ func (m *member) report() error {
 	for id, st := range sent {
 		req.Tasks[id] = api.TaskStatus(st)
 	}
+	req.Findings = lookAtListeners(m) // after the rest, so that who sees a change applied sees its findings
 	for _, p := range m.g.Snapshot().Members {
 		if p.Liveness == spec.PeerDead {
 			req.DeadPeers = append(req.DeadPeers, p.Peer.ID)

@@ -138,7 +138,7 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 		ep = spec.EndpointStarting
 		switch {
 		case f.idle:
-			ep, why = spec.EndpointIdle, "listens on no port: takes no connections"
+			ep, why = spec.EndpointIdle, spec.Idle
 		case first:
 			state = spec.TaskStarting
 		}

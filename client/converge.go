@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -214,7 +215,7 @@ func progress(tasks []*shoalv1.Task) (running, extra, rewiring int, why string) 
 			extra++
 		}
 		if st.GetMessage() != "" && t.Desired == spec.DesiredRunning {
-			why = fmt.Sprintf("%s: %s: %s", t.Name, st.GetState(), st.GetMessage())
+			why = fmt.Sprintf("%s: %s: %s", t.Name, st.GetState(), findings.Message(t))
 		}
 	}
 	return running, extra, rewiring, why

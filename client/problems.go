@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -70,12 +71,12 @@ func lostWith(t *shoalv1.Task) string {
 	return ""
 }
 
-// Reason returns a task's message for people. That of a lost task stays true when its node is back.
+// Reason returns a task's message for people, with what its node has found. That of a lost task stays true when its node is back.
 func Reason(t *shoalv1.Task) string {
 	if node := lostWith(t); node != "" {
 		return node + " went down"
 	}
-	return t.GetStatus().GetMessage()
+	return findings.Message(t)
 }
 
 // ServicesOf returns the ID of a replica's service, or the IDs of the services of which an

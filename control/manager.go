@@ -121,6 +121,7 @@ type Manager struct {
 	ready      map[string]bool                           // by node: its raft runs, and may be counted on
 	levels     map[string]int                            // by node: feature level of its build
 	adding     string                                    // node that is in raft's configuration, or about to be, before that is committed
+	findings   map[string]map[string]*shoalv1.Finding    // by node and task
 	dark       map[string][]string                       // by node: those that do not answer it over VXLAN
 	images     map[string]heldImages                     // by node; nil: this manager does not lead
 	attaching  attaching                                 // has its own lock
@@ -372,6 +373,7 @@ func (m *Manager) lead(ctx context.Context) {
 	m.gossipSeen, m.levels = map[string]gossipSeen{}, map[string]int{}
 	m.dark, m.images = map[string][]string{}, map[string]heldImages{}
 	m.reports, m.halting = &budgets{}, nil
+	m.findings = map[string]map[string]*shoalv1.Finding{}
 	m.mu.Unlock()
 	m.log.Info("became leader")
 	defer func() {

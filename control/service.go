@@ -325,16 +325,17 @@ func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.Li
 		ts, err := pick(r.Refs, func() []spec.Task { return st.Tasks(f) }, st.Task)
 		faults := s.m.faultsByObject(st)
 		for _, t := range ts {
-			resp.Tasks = append(resp.Tasks, taskInfo(st, t, faults))
+			resp.Tasks = append(resp.Tasks, s.taskInfo(st, t, faults))
 		}
 		return err
 	})
 	return connect.NewResponse(resp), err
 }
 
-func taskInfo(st *state.State, t spec.Task, faults map[string][]*shoalv1.NodeFault) *shoalv1.Task {
+func (s *service) taskInfo(st *state.State, t spec.Task, faults map[string][]*shoalv1.NodeFault) *shoalv1.Task {
 	w := api.Task(t)
 	w.Faults, w.Revision, w.VolumeNote = faults[t.ID], st.TaskRevision(t.ID), st.VolumeNote(t.ID)
+	w.Finding = s.m.findingOf(t)
 	return w
 }
 
@@ -390,6 +391,7 @@ func (s *service) ListNodes(_ context.Context, req *connect.Request[shoalv1.List
 		}
 		for _, n := range ns {
 			info := s.nodeInfo(n)
+			info.Findings = s.m.nodeFindings(st, n)
 			if d := dark[n.ID]; len(d) > 0 {
 				info.Unreached = d
 				info.Message = strings.TrimPrefix(info.Message+"; "+unreachedText(d, port), "; ")
@@ -581,6 +583,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.halts(r.Node, r.Halting)
 	s.m.follows(r.Node, r.Applied)
 	s.m.failing(r.Node, bounded(r.Faults))
+	s.m.finds(r.Node, r.Findings)
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)
 	s.m.runs(r.Node, int(r.Level))

@@ -98,7 +98,7 @@ func (s *service) watched(st *state.State, req *shoalv1.WatchRequest) (*shoalv1.
 		for _, t := range ts {
 			if !listed[t.ID] {
 				listed[t.ID] = true
-				out.Tasks = append(out.Tasks, taskInfo(st, t, faults))
+				out.Tasks = append(out.Tasks, s.taskInfo(st, t, faults))
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -137,6 +138,8 @@ func Task(w *shoalv1.Task, of *shoalv1.Service, nets Networks) (swarm.Task, erro
 		out.Status.Err = t.Status.Message
 	} else if w.VolumeNote != "" {
 		out.Status.Err = w.VolumeNote // the only text that 'docker service ps' shows
+	} else if f := findings.Of(w); f != nil {
+		out.Status.Err = findings.Line(f)
 	}
 	for _, a := range t.Attachments {
 		n := nets[a.Network]

@@ -99,5 +99,8 @@ func Healths() []string { return []string{HealthStarting, HealthHealthy, HealthU
 // NotListening begins the message of a running task that has closed its listening sockets.
 const NotListening = "not listening: takes no new connections"
 
+// Idle begins the message of a running task that has never listened where others reach it.
+const Idle = "listens on no port: takes no connections"
+
 // Unhealthy begins the message of a task whose health check has failed for too long.
 const Unhealthy = HealthUnhealthy + ": "

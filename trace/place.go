@@ -45,6 +45,9 @@ type Walker interface {
 // ErrRequest tells that there is no such packet as a request describes.
 var ErrRequest = errors.New("bad request")
 
+// HostFirewall begins the reason for a packet that a rule of the host drops, if the rule isn't Shoal's.
+const HostFirewall = "the host's firewall"
+
 // Ends of a packet's way on a node.
 const (
 	Delivered = "delivered" // to a task, or to the node

@@ -309,11 +309,35 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 		}
 		req.Outside, req.Src, on = true, src.addr.String(), dst.node.Id
 	}
-	targets, why := c.targets(src, dst)
+	targets, why := c.targets(src, dst, 0)
 	if why != nil {
 		return res.no(why.hint, "%s", why.text), nil
 	}
-	return c.spread(ctx, res, on, req, dst, targets)
+	first, err := c.spread(ctx, res, on, req, dst, targets)
+	others, _ := c.targets(src, dst, 1)
+	if err != nil || first.Reaches || slices.Equal(others, targets) {
+		return first, err
+	}
+	// The name has addresses of both IP versions, and clients try both.
+	second, err := c.spread(ctx, res, on, req, dst, others)
+	if err != nil || !second.Reaches {
+		return first, err
+	}
+	if second.Warning == "" {
+		second.Warning, second.Hint = "only over "+version(others[0])+"; "+version(targets[0])+": "+first.Verdict, first.Hint
+		second.Verdict += warns + second.Warning
+	}
+	return second, nil
+}
+
+// warns stands between a verdict and its warning.
+const warns = "; warning: "
+
+func version(addr string) string {
+	if strings.Contains(addr, ":") {
+		return "IPv6"
+	}
+	return "IPv4"
 }
 
 // balanced tells of the load balancer that a packet passed.
@@ -351,15 +375,17 @@ func (c Cluster) spread(ctx context.Context, res Result, on string, req *shoalv1
 		c.avoided(ctx, &res, by.node, by.service)
 	}
 	if res.Warning != "" {
-		res.Verdict += "; warning: " + res.Warning
+		res.Verdict += warns + res.Warning
 	}
 	return &res, ctx.Err()
 }
 
 type because struct{ text, hint string }
 
-// targets returns the addresses that the destination's name stands for at the source.
-func (c Cluster) targets(src, dst end) ([]string, *because) {
+// targets returns the addresses that the destination's name stands for at the source. On a network
+// with two IP versions, nth is 0 for the first and 1 for the second.
+func (c Cluster) targets(src, dst end, nth int) ([]string, *because) {
+	one := func(addrs []string) string { return addrs[min(nth, len(addrs)-1)] }
 	if dst.addr.IsValid() {
 		return []string{dst.addr.String()}, nil
 	}
@@ -367,14 +393,14 @@ func (c Cluster) targets(src, dst end) ([]string, *because) {
 		if dst.svc != nil {
 			for _, v := range dst.svc.Vips {
 				if len(v.Addrs) > 0 {
-					return []string{v.Addrs[0]}, nil
+					return []string{one(v.Addrs)}, nil
 				}
 			}
 		}
 		if dst.task != nil {
 			for _, a := range dst.task.Attachments {
 				if len(a.Addrs) > 0 {
-					return []string{a.Addrs[0]}, nil
+					return []string{one(a.Addrs)}, nil
 				}
 			}
 		}
@@ -389,7 +415,7 @@ func (c Cluster) targets(src, dst end) ([]string, *because) {
 		})
 		for _, a := range dst.task.Attachments {
 			if slices.Contains(nets, a.Network) && len(a.Addrs) > 0 {
-				return []string{a.Addrs[0]}, nil
+				return []string{one(a.Addrs)}, nil
 			}
 		}
 		return nil, c.apart(src, dst, shared(dst.task, any1))
@@ -405,14 +431,14 @@ func (c Cluster) targets(src, dst end) ([]string, *because) {
 	}
 	for _, v := range dst.svc.Vips {
 		if slices.Contains(nets, v.Network) && len(v.Addrs) > 0 {
-			return []string{v.Addrs[0]}, nil
+			return []string{one(v.Addrs)}, nil
 		}
 	}
 	var out []string
 	for _, t := range tasks { // endpoint mode dnsrr
 		for _, a := range t.Attachments {
 			if slices.Contains(nets, a.Network) && len(a.Addrs) > 0 {
-				out = append(out, a.Addrs[0])
+				out = append(out, one(a.Addrs))
 			}
 		}
 	}
@@ -480,6 +506,11 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			if t := c.task(resp.Task); t != nil {
 				p.To, by.service = shortName(t), t.Service
 				p.Verdict = fmt.Sprintf("reaches %s at %s", p.To, node)
+				if f := findings.Of(t); findings.Partial(f) && p.Warning == "" {
+					p.Warning, p.Hint = p.To+" "+f.Message, f.Hint
+				}
+			} else if s, port := c.published(req); s != nil && dst.node != nil {
+				c.fault(&p, node, s, port) // another program has the port
 			} else if dst.svc != nil {
 				p.Verdict = fmt.Sprintf("reaches the virtual IP of %s, which %s answers itself", dst.label, node)
 				p.Hint = "trace to a port to see the ways to the replicas"
@@ -496,9 +527,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 				resp.Reason, p.Hint = c.refusal(resp.Src, resp.Dst, resp.DstPort, req.Protocol)
 			}
 			p.Verdict = fmt.Sprintf("%s at %s: %s", resp.End, node, resp.Reason)
-			if dst.svc != nil && slices.ContainsFunc(dst.svc.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, resp.Dst) }) {
-				c.noReplica(&p, dst.svc, node, resp)
-			}
+			c.explain(&p, node, req, resp)
 			return p, nil
 		}
 		next := &shoalv1.TraceRequest{Protocol: req.Protocol, Src: resp.Src, SrcPort: resp.SrcPort, Dst: resp.Dst, DstPort: resp.DstPort, Pick: req.Pick, Tunnel: resp.Tunnel, Outside: resp.Tunnel == nil}
@@ -555,31 +584,6 @@ func (c Cluster) silent(id string, err error) (verdict, hint string) {
 		return fmt.Sprintf("lost: %s doesn't respond, so it or its agent is down", c.nodeName(id)), "see 'shoal node ls', and start the agent with 'systemctl start shoal'"
 	}
 	return fmt.Sprintf("not known: %s can't trace packets: %s", c.nodeName(id), err), "upgrade Shoal there if it is older than here"
-}
-
-// noReplica explains why a virtual IP refuses connections.
-func (c Cluster) noReplica(p *Path, s *shoalv1.Service, node string, resp *shoalv1.TraceResponse) {
-	if n := len(resp.Steps); resp.Choices > 0 || n == 0 || !strings.HasPrefix(resp.Steps[n-1].Where, "network ") {
-		return // it did not get to the load balancer
-	}
-	states := map[string]int{}
-	tasks := c.running(s.Id)
-	for _, t := range tasks {
-		states[t.GetStatus().GetState()]++
-	}
-	var out []string
-	for _, st := range spec.TaskStates() {
-		if n := states[st]; n > 0 {
-			out = append(out, fmt.Sprintf("%d %s", n, st))
-		}
-	}
-	text := "it has no running task"
-	if out != nil {
-		text = "none of its tasks accepts connections (" + strings.Join(out, ", ") + ")"
-	}
-	p.Verdict = fmt.Sprintf("refused at %s: the virtual IP of %s has no replica behind it: %s", node, s.Spec.Name, text)
-	p.Hint = fmt.Sprintf("see 'shoal svc ps %s' and 'shoal svc logs %s'", s.Spec.Name, s.Spec.Name)
-	p.To = s.Spec.Name
 }
 
 func (c Cluster) task(id string) *shoalv1.Task {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -95,6 +96,7 @@ type taskJSON struct {
 	NodeName    string           `json:"node_name"`
 	Faults      []nodeFault      `json:"faults,omitempty"`
 	VolumeNote  string           `json:"volume_note,omitempty"`
+	Finding     *findingJSON     `json:"finding,omitempty"`
 }
 
 type attachmentJSON struct {
@@ -111,7 +113,7 @@ func toTaskJSON(t *shoalv1.Task, nodes, nets names) (taskJSON, error) {
 	v, err := api.ToTask(t)
 	v.Spec.RegistryAuth = "" // it is to be seen nowhere
 	out := taskJSON{Task: v, Status: taskStatusJSON{v.Status, instant(v.Status.At)}, Created: instant(v.Created), NotBefore: instant(v.NotBefore),
-		NodeName: nodes[v.Node], Faults: nodeFaults(t.Faults), VolumeNote: t.VolumeNote}
+		NodeName: nodes[v.Node], Faults: nodeFaults(t.Faults), VolumeNote: t.VolumeNote, Finding: toFindingJSON(findings.Of(t))}
 	for _, a := range v.Attachments {
 		out.Attachments = append(out.Attachments, attachmentJSON{a, nets.Of(a.Network)})
 	}

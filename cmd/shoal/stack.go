@@ -165,6 +165,7 @@ func (c *cli) deploy(ctx context.Context, plan *stack.Plan, o stack.DeployOption
 		for _, s := range changed {
 			c.warnOfNotes(ctx, s)
 		}
+		c.warnOfFindings(ctx, changed...)
 	}
 	return err
 }

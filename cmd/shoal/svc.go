@@ -430,6 +430,7 @@ func (c *cli) converge(ctx context.Context, s *shoalv1.Service, quiet bool) erro
 	}
 	if err == nil {
 		c.warnOfNotes(ctx, s)
+		c.warnOfFindings(ctx, s)
 	}
 	return err
 }
@@ -634,7 +635,7 @@ func (c *cli) taskListing() *taskListing {
 	l := &taskListing{c: c}
 	note := func(t task) string {
 		if o := t.GetSpec().GetOwner(); o != nil {
-			return strings.TrimSuffix("container of "+ownerText(o)+": "+t.GetStatus().GetMessage(), ": ")
+			return strings.TrimSuffix("container of "+ownerText(o)+": "+client.Note(t), ": ")
 		}
 		return client.Note(t)
 	}

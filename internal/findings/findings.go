@@ -26,5 +26,5 @@ const (
 // Blocked is the finding that echoes between two nodes get no answer. ports are those that carry them.
 func Blocked(from, to, ports string) *Finding {
 	return &Finding{Kind: Path, Message: fmt.Sprintf("the overlay network (%s) between %s and %s is blocked", ports, from, to),
-		Hint: fmt.Sprintf("open %s between them in both directions, in the firewalls of both nodes and of the network", ports)}
+		Hint: fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", ports)}
 }

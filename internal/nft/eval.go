@@ -178,6 +178,7 @@ type Decision struct {
 	Rule     string       // in the words of nft(8)
 	Why      string       // if it is Shoal's rule: its reason
 	Before   fwrule.Place // where a rule would have to accept it
+	BySource bool         // a rule before, or that one, has read the source address, so others may pass
 	Changes  []Change
 	Accepts  *Change  // the rule that accepted it last, where the policy would drop it
 	Doubts   []string // rules that may drop it, which can't be told
@@ -258,6 +259,7 @@ func (k *Rules) Meet(point string, p *Packet) (Decision, error) {
 		}
 		if v == drops {
 			d.Spares = e.spares
+			d.BySource = e.source
 			return d, nil
 		}
 	}
@@ -283,6 +285,7 @@ type evaluation struct {
 	d          *Decision
 	translated bool
 	spares     []string // see Decision
+	source     bool     // the packet's source address was read
 	regs       [registers]byte
 	to         string // chain of a jump or goto
 	code       int32  // verdict
@@ -587,6 +590,7 @@ func (e *evaluation) payload(data []byte) error {
 		b = e.p.Link
 	case unix.NFT_PAYLOAD_NETWORK_HEADER:
 		b = e.p.IP
+		e.source = e.source || off == 12 && !e.p.v6() || off == 8 && e.p.v6()
 	case unix.NFT_PAYLOAD_TRANSPORT_HEADER:
 		b = e.p.IP[e.p.header():]
 	default:

@@ -382,45 +382,35 @@ func procSources(r io.Reader, state string) ([]netip.AddrPort, error) {
 	return out, sc.Err()
 }
 
-// sctpListens counts in /proc/net/sctp/eps the endpoints that listen on more than
-// loopback. Its columns are ENDPT SOCK STY SST HBKT LPORT UID INODE LADDRS, the
-// last one address after the other (net/sctp/proc.c).
-func sctpListens(r io.Reader) (n int, err error) {
+// sctpEndpoints lists the addresses of each endpoint in /proc/net/sctp/eps that listens. Its
+// columns are ENDPT SOCK STY SST HBKT LPORT UID INODE LADDRS, the last one address after the
+// other (net/sctp/proc.c).
+func sctpEndpoints(r io.Reader) (out [][]netip.AddrPort, err error) {
 	sc := bufio.NewScanner(r)
 	for sc.Scan() {
 		fs := strings.Fields(sc.Text())
 		if len(fs) < 9 || fs[3] != strconv.Itoa(tcpListen) {
 			continue
 		}
-		if slices.ContainsFunc(fs[8:], func(s string) bool {
-			a, err := netip.ParseAddr(strings.Trim(s, "*="))
-			return err == nil && !a.Unmap().IsLoopback()
-		}) {
+		port, _ := strconv.ParseUint(fs[5], 10, 16)
+		var as []netip.AddrPort
+		for _, s := range fs[8:] {
+			if a, err := netip.ParseAddr(strings.Trim(s, "*=")); err == nil {
+				as = append(as, netip.AddrPortFrom(a, uint16(port)))
+			}
+		}
+		out = append(out, as)
+	}
+	return out, sc.Err()
+}
+
+// sctpListens counts the endpoints that listen on more than loopback.
+func sctpListens(r io.Reader) (n int, err error) {
+	all, err := sctpEndpoints(r)
+	for _, as := range all {
+		if slices.ContainsFunc(as, fromElsewhere) {
 			n++
 		}
 	}
-	return n, sc.Err()
-}
-
-// Bound lists the addresses at which sockets of the calling thread's namespace accept
-// connections, or datagrams, of a protocol (IPPROTO_…). The error is
-// errors.ErrUnsupported if that can't be known.
-func Bound(protocol byte) ([]netip.AddrPort, error) {
-	rs := tcpListening
-	switch protocol {
-	case unix.IPPROTO_TCP:
-	case unix.IPPROTO_UDP:
-		rs = udpBound
-	default:
-		return nil, errors.ErrUnsupported
-	}
-	var out []netip.AddrPort
-	for _, r := range rs {
-		as, err := r.sources(nil)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, as...)
-	}
-	return out, nil
+	return n, err
 }

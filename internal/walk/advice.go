@@ -3,7 +3,6 @@ package walk
 import (
 	"net/netip"
 	"strconv"
-	"strings"
 
 	"github.com/shoalnet/shoal/internal/fwrule"
 	"github.com/shoalnet/shoal/internal/nft"
@@ -18,7 +17,7 @@ func (w *walk) acceptHint(point string, d nft.Decision, p *nft.Packet) string {
 	}
 	m := fwrule.Match{From: []netip.Addr{p.Src().Addr()}, To: []netip.Addr{p.Dst().Addr()}, Protocol: strconv.Itoa(int(p.Proto())), Port: int(p.Dst().Port())}
 	if m.Port != 0 {
-		m.Protocol = strings.ToLower(protoName(p))
+		m.Protocol = protocols[p.Proto()]
 	}
 	command := d.Before.Accept(m)
 	if w.at.Netns != "" {

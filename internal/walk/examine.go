@@ -93,16 +93,16 @@ func (e *examination) run(client netip.Addr) (out []trace.Damage) {
 // closed says why no port on which the task listens takes connections; "" if one does.
 func (e *examination) closed() (why string) {
 	for name, proto := range map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP} {
-		var socks []netip.AddrPort
+		var socks []nl.BoundSocket
 		err := nl.Do(e.wire.Task.Netns, func() (err error) { socks, err = nl.Bound(proto); return err })
 		if err != nil {
 			return "" // not known
 		}
 		for _, s := range socks {
-			if s.Addr().Unmap().IsLoopback() {
+			if s.At.Addr().Unmap().IsLoopback() {
 				continue
 			}
-			blocked := e.in(e.wire.Gateway, name, s.Port())
+			blocked := e.in(e.wire.Gateway, name, s.At.Port())
 			if blocked == "" {
 				return ""
 			}

@@ -16,7 +16,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -216,7 +215,7 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 		w.out.Doubts, w.unsure = append(w.out.Doubts, w.at.Label+", "+x), true
 	}
 	verb := "drops"
-	w.out.End = trace.Dropped
+	w.out.End, w.out.BySource = trace.Dropped, d.BySource
 	if d.Rejected {
 		verb, w.out.End = "rejects", trace.Refused
 	}
@@ -230,7 +229,7 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 	ours := strings.Contains(d.Table, " shoal")
 	who := "a rule in the namespace of " + w.at.Label
 	if w.at.Netns == "" {
-		who = "the host's firewall"
+		who = trace.HostFirewall
 	}
 	w.out.Reason = fmt.Sprintf("%s %s %s (%s)", who, verb, describe(p), strings.SplitN(rule, ":", 2)[0])
 	why := reasons[d.Why]
@@ -571,11 +570,7 @@ func (w *walk) deliver() error {
 		w.step("input", "delivered", "")
 		return nil
 	}
-	socks, err := nl.Bound(p.Proto())
-	if errors.Is(err, errors.ErrUnsupported) {
-		w.step("input", "delivered; whether a program listens isn't known", "")
-		return nil
-	}
+	socks, err := sockets()
 	if err != nil {
 		return err
 	}
@@ -586,32 +581,8 @@ func (w *walk) deliver() error {
 	if p.DNAT && p.IIF == "lo" && w.owned() {
 		w.out.Hint = fmt.Sprintf("the task's own rules redirect it to its port %d: the trace doesn't follow the program there", dst.Port())
 	}
-	var others []string
-	for _, s := range socks {
-		a := s.Addr().Unmap()
-		if a.IsLoopback() && !dst.Addr().IsLoopback() {
-			continue
-		}
-		if s.Port() == dst.Port() && (a.IsUnspecified() && (a.Is6() || dst.Addr().Is4()) || a == dst.Addr()) {
-			w.step("input", "a program listens on "+describe(p), "")
-			return nil
-		}
-		if other := strconv.Itoa(int(s.Port())); !slices.Contains(others, other) && len(others) < 8 {
-			others = append(others, other)
-		}
-	}
-	w.out.End = trace.Refused
-	w.out.Reason = fmt.Sprintf("no program of %s listens on %s", w.at.Label, describe(p))
-	if slices.Sort(others); others != nil {
-		w.out.Hint = fmt.Sprintf("programs listen there on %s %s", protoName(p), strings.Join(others, ", "))
-	}
-	w.step("input", "refused: no program listens on "+describe(p), "")
+	w.listens(socks)
 	return nil
-}
-
-func protoName(p *nft.Packet) string {
-	name, _, _ := strings.Cut(describe(p), " ")
-	return name
 }
 
 // send has the packet leave the namespace by a device.

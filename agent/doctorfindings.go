@@ -1,0 +1,96 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// lookAtListeners returns the findings about where this node's programs listen, by task.
+func lookAtListeners(m *member) map[string]*findings.Finding {
+	reader, ok := m.cfg.Tracer.(findings.Reader)
+	m.mu.Lock()
+	a := m.assigned
+	m.mu.Unlock()
+	if !ok || !a.known() {
+		return nil
+	}
+	return m.listeners.Look(reader, findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}, m.tasks.listening(), time.Now())
+}
+
+// listening returns the tasks whose programs may be expected to listen.
+func (m *tasks) listening() []findings.Task {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := make([]findings.Task, 0, len(m.runners))
+	for _, r := range m.runners {
+		t, state := &r.task, r.status.State
+		if r.sandbox == nil || r.sandbox.Netns == "" || t.Desired != spec.DesiredRunning || state != spec.TaskStarting && state != spec.TaskRunning {
+			continue
+		}
+		x := findings.Task{ID: t.ID, Netns: r.sandbox.Netns, Service: t.Service, Status: r.status, Attachments: r.attachments(), Ports: t.Ports}
+		for _, a := range x.Attachments {
+			if a.Service != "" {
+				x.Service = a.Service
+			}
+		}
+		if !t.Spec.Owner.Foreign() || x.Service != "" || len(x.Ports) > 0 { // else it is its owner's affair
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// reportedFindings lists what the nodes have told the managers about their tasks, once for all nodes that
+// say the same. tasks is empty on a worker. Other checks have what the node named self can't set up.
+func reportedFindings(self string, nodes []*shoalv1.NodeInfo, tasks []*shoalv1.Task) []finding {
+	type fact struct{ subject, message, hint string }
+	var facts []fact
+	on, names := map[fact][]string{}, map[string]string{}
+	add := func(node string, f fact) {
+		if on[f] == nil {
+			facts = append(facts, f)
+		}
+		on[f] = append(on[f], node)
+	}
+	for _, n := range nodes {
+		names[n.Id] = n.Name
+		for _, f := range n.Findings {
+			if f.Kind != findings.Setup || n.Name != self {
+				add(n.Name, fact{f.Subject, f.Message, f.Hint})
+			}
+		}
+	}
+	for _, t := range tasks {
+		if why := findings.Unready(t); why != "" {
+			add(names[t.Node], fact{"task " + t.Name, oneLine(why), "see its output with 'shoal logs " + t.Name + "'"})
+		}
+	}
+	var out []finding
+	for _, f := range facts {
+		out = append(out, finding{"warn", fmt.Sprintf("%s on %s: %s", f.subject, spec.Few(on[f]), f.message), f.hint})
+	}
+	if out == nil {
+		out = []finding{{"ok", "programs listen where they are called", ""}}
+	}
+	return out
+}
+
+// maxFarPaths bounds the paths between other nodes that doctor names.
+const maxFarPaths = 5
+
+// farPathFindings lists the blocked paths between other nodes than the one named self.
+func farPathFindings(self string, nodes []*shoalv1.NodeInfo, ports string) []finding {
+	var out []finding
+	for _, n := range nodes {
+		for _, other := range slices.DeleteFunc(slices.Clone(n.Unreached), func(o string) bool { return n.Name == self || o == self || o < n.Name }) {
+			f := findings.Blocked(n.Name, other, ports)
+			out = append(out, finding{"warn", f.Message, f.Hint})
+		}
+	}
+	return out[:min(len(out), maxFarPaths)]
+}

@@ -1,0 +1,86 @@
+package control
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// The nodes repeat their findings in each report, so the leader keeps them only in memory.
+
+// maxNodeFindings is how many findings a node has in the list of nodes.
+const maxNodeFindings = 10
+
+// finds notes a node's findings, by task. They replace those that it reported before.
+func (m *Manager) finds(node string, reported map[string]*findings.Finding) {
+	var now map[string]*findings.Finding
+	if len(reported) > 0 {
+		now = map[string]*findings.Finding{}
+	}
+	for id, f := range reported {
+		if f != nil && len(now) < findings.MaxReported && len(id) <= maxFault {
+			now[id] = &findings.Finding{Kind: clip(f.Kind, maxFault), Message: clip(f.Message, maxFault), Hint: clip(f.Hint, maxFault), Target: clip(f.Target, maxFault), Early: f.Early}
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.findings == nil || maps.EqualFunc(m.findings[node], now, func(a, b *findings.Finding) bool { return proto.Equal(a, b) }) {
+		return
+	}
+	if m.findings[node] = now; now == nil {
+		delete(m.findings, node)
+	}
+	m.tidings.ring()
+}
+
+// findingOf returns what a task's own node has found about it; nil: nothing.
+func (m *Manager) findingOf(t spec.Task) *findings.Finding {
+	if !t.Live() {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.findings[t.Node][t.ID]
+}
+
+// nodeFindings returns the worst of a node's findings and faults, one for each service or task.
+func (m *Manager) nodeFindings(st *state.State, n spec.Node) []*findings.Finding {
+	if n.Status != spec.NodeReady {
+		return nil
+	}
+	m.mu.Lock()
+	found, faults := m.findings[n.ID], m.faults[n.ID]
+	m.mu.Unlock()
+	var out []*findings.Finding
+	add := func(id string, f *findings.Finding) {
+		if t, err := st.Task(id); err == nil && t.ID == id {
+			if t.Node != n.ID || !t.Live() {
+				return
+			}
+			f.Subject, id = "task "+t.Name, cmp.Or(t.Service, id)
+		}
+		if v, err := st.Service(id); err == nil && v.ID == id {
+			f.Subject = "service " + v.Spec.Name
+		}
+		if f.Subject != "" && !f.Early {
+			out = append(out, f)
+		}
+	}
+	for id, f := range found {
+		add(id, proto.CloneOf(f))
+	}
+	for _, f := range faults {
+		add(f.Object, &findings.Finding{Kind: findings.Setup, Message: f.Message})
+	}
+	slices.SortFunc(out, func(a, b *findings.Finding) int {
+		return cmp.Or(findings.Compare(a, b), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Message, b.Message))
+	})
+	out = slices.CompactFunc(out, func(a, b *findings.Finding) bool { return a.Subject == b.Subject && a.Kind == b.Kind })
+	return out[:min(len(out), maxNodeFindings)]
+}

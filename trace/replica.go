@@ -1,0 +1,123 @@
+package trace
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// A kernel only knows that it has no replica or socket for a packet. The tasks say why.
+
+// explain adds the cause to a path that ends at a load balancer or at a task. req is the packet
+// as it came to the node, and resp its way there.
+func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *shoalv1.TraceResponse) {
+	if t := c.task(resp.Task); t != nil {
+		if f := t.GetFinding(); f != nil && f.Target == findings.Target(uint16(resp.DstPort), req.Protocol) {
+			p.Verdict, p.Hint = p.Verdict+": "+f.Message, f.Hint
+		}
+		return
+	}
+	last := &shoalv1.TraceResponse_Step{}
+	if n := len(resp.Steps); n > 0 {
+		last = resp.Steps[n-1]
+	}
+	for _, s := range c.Services {
+		vip := slices.ContainsFunc(s.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, resp.Dst) })
+		if vip && resp.Choices == 0 && strings.HasPrefix(last.Where, "network ") {
+			c.noReplica(p, s, node)
+			return
+		}
+	}
+	// Ports of the modes host and local have a load balancer of their own, at the network's egress link.
+	if last.At == reserved.Input && resp.End == Refused && !strings.HasPrefix(resp.Reason, HostFirewall) && c.isNode(req.Dst) {
+		c.unpublished(p, node, req)
+	}
+}
+
+func (c Cluster) isNode(addr string) bool {
+	e, _ := c.find(addr)
+	return e.node != nil
+}
+
+// published returns the service that publishes the port of a packet, and that port; nil: none does.
+func (c Cluster) published(req *shoalv1.TraceRequest) (*shoalv1.Service, *shoalv1.Port) {
+	for _, s := range c.Services {
+		for _, p := range s.Ports {
+			if p.Published == req.DstPort && p.Protocol == req.Protocol && (p.Addr == "" || p.Addr == req.Dst) {
+				return s, p
+			}
+		}
+	}
+	return nil, nil
+}
+
+// unpublished explains why a node refuses a port that a service publishes.
+func (c Cluster) unpublished(p *Path, node string, req *shoalv1.TraceRequest) {
+	s, port := c.published(req)
+	if s == nil {
+		return
+	}
+	if c.fault(p, node, s, port) || port.Mode == spec.PortIngress {
+		return
+	}
+	here := slices.DeleteFunc(c.running(s.Id), func(t *shoalv1.Task) bool { return c.nodeName(t.Node) != node })
+	why, hint := "it has no replica there", "connect to a node that 'shoal svc ps "+s.Spec.Name+"' lists, or publish the port in mode ingress"
+	if len(here) > 0 {
+		why, hint = c.whyNone(s, here)
+	}
+	p.Verdict, p.Hint = fmt.Sprintf("refused at %s: service %s publishes port %d in mode %s, and %s", node, s.Spec.Name, port.Published, port.Mode, why), hint
+}
+
+// fault fails a path if its node has reported that it can't publish a service's port. It returns whether it has.
+func (c Cluster) fault(p *Path, node string, s *shoalv1.Service, port *shoalv1.Port) bool {
+	name := "port " + findings.Target(uint16(port.GetPublished()), port.GetProtocol())
+	for _, f := range s.GetFaults() {
+		if f.Node == node && strings.Contains(f.Message, name) {
+			p.Reaches, p.Verdict = false, fmt.Sprintf("misses service %s at %s: %s", s.Spec.Name, node, f.Message)
+			p.Hint = "the other nodes publish the port: see 'shoal svc ps " + s.Spec.Name + "'"
+			return true
+		}
+	}
+	return false
+}
+
+// noReplica explains why a virtual IP refuses connections.
+func (c Cluster) noReplica(p *Path, s *shoalv1.Service, node string) {
+	why, hint := c.whyNone(s, c.running(s.Id))
+	p.Verdict = fmt.Sprintf("refused at %s: the virtual IP of %s has no replica behind it: %s", node, s.Spec.Name, why)
+	p.Hint, p.To = hint, s.Spec.Name
+}
+
+// whyNone says why none of some tasks of a service takes connections, in the words of 'shoal svc ps' and doctor.
+func (c Cluster) whyNone(s *shoalv1.Service, tasks []*shoalv1.Task) (why, hint string) {
+	hint = fmt.Sprintf("see 'shoal svc ps %s' and 'shoal svc logs %s'", s.Spec.Name, s.Spec.Name)
+	states, note := map[string]int{}, ""
+	for _, t := range tasks {
+		f := t.GetFinding()
+		if f != nil && (!f.Early || f.Kind == findings.Loopback) && t.GetStatus().GetHealth() != spec.HealthStarting {
+			return shortName(t) + ": " + f.Message, f.Hint
+		}
+		if states[t.GetStatus().GetState()]++; note == "" && client.Note(t) != "" {
+			note = "; " + shortName(t) + ": " + client.Note(t)
+		}
+	}
+	for _, p := range client.ServiceProblems([]*shoalv1.Service{s}, c.Tasks) {
+		note, hint = "; "+shortName(p.Task)+": "+p.Reason, p.Hint
+	}
+	var out []string
+	for _, st := range spec.TaskStates() {
+		if n := states[st]; n > 0 {
+			out = append(out, fmt.Sprintf("%d %s", n, st))
+		}
+	}
+	if out == nil {
+		return "it has no running task" + note, hint
+	}
+	return "none of its tasks accepts connections (" + strings.Join(out, ", ") + ")" + note, hint
+}
