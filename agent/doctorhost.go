@@ -87,7 +87,7 @@ func (m *member) firewallFindings(ctx context.Context) []finding {
 		}
 	}
 	if out == nil {
-		out = m.tracedFindings(ctx)
+		out = append(m.tracedFindings(ctx), closedPortFindings(ctx, m.cfg.Tracer, m.data.View())...)
 	}
 	if out == nil {
 		out = []finding{{"ok", "the host's rules don't block Shoal", ""}}

@@ -1,0 +1,64 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
+)
+
+// maxTracedPorts bounds the published ports that doctor traces, in all and of one service or task.
+const (
+	maxTracedPorts = 64
+	maxPortsOfOne  = 4
+)
+
+// closedPortFindings reports published ports that the host's firewall closes to all clients. A firewall that
+// looks at the client's address is taken to admit those that it should.
+func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) []finding {
+	if tracer == nil || v == nil {
+		return nil
+	}
+	// The client has to be somewhere that the node has a route to.
+	client := netip.MustParseAddr("203.0.113.1")
+	if v.Underlay.Addr.Is6() {
+		client = netip.MustParseAddr("2001:db8::1")
+	}
+	for _, p := range v.Peers {
+		if p.ID != v.Self {
+			client = p.Addr
+		}
+	}
+	n, traced := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}, 0
+	var out []finding
+	check := func(owner string, ports []spec.Port) {
+		for _, p := range ports[:min(len(ports), maxPortsOfOne, maxTracedPorts-traced)] {
+			traced++
+			to := cmp.Or(p.Addr, v.Underlay.Addr)
+			if to != v.Underlay.Addr {
+				continue // its clients come by another device
+			}
+			r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: p.Protocol, Src: client.String(), SrcPort: 40000, Dst: to.String(), DstPort: uint32(p.Published)}, n)
+			// A packet that gets to the hook input is one for which this node has no replica.
+			if err == nil && !r.BySource && strings.HasPrefix(r.Reason, trace.HostFirewall) && r.Steps[len(r.Steps)-1].At != reserved.Input {
+				out = append(out, finding{"warn", fmt.Sprintf("published port %d of %s is closed: %s", p.Published, owner, r.Reason),
+					fmt.Sprintf("accept the clients that should reach it, in that chain; 'shoal trace CLIENT %s' shows the command for one", netip.AddrPortFrom(to, p.Published))})
+			}
+		}
+	}
+	for _, s := range v.Services {
+		check("service "+s.Spec.Name, s.Ports)
+	}
+	for _, s := range v.Sandboxes {
+		if s.Service == "" {
+			check("task "+s.Name, s.Ports)
+		}
+	}
+	return out
+}
