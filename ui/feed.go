@@ -47,6 +47,8 @@ type feed struct {
 	tasksOf   map[string]map[string]bool // by service ID; "": tasks of their own
 	problems  map[string]problem         // by service ID
 	volumes   volumeProblems
+	networks  []*shoalv1.Network
+	spans     spans
 	managers  managers
 	listsDue  time.Time
 	nodesDue  time.Time
@@ -219,11 +221,20 @@ func (f *feed) readNetworks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range networks {
-		f.put(key{kindNetwork, n.Id}, toNetwork(n))
-	}
+	f.networks = networks
+	f.putNetworks()
 	f.sweep(kindNetwork, names)
 	return nil
+}
+
+// putNetworks puts the networks on the board, with the faults between their nodes.
+func (f *feed) putNetworks() {
+	found, _ := f.doctor.findings()
+	for _, n := range f.networks {
+		row := toNetwork(n)
+		row.Fault = f.spans.fault(n, f.nodes, found)
+		f.put(key{kindNetwork, n.Id}, row)
+	}
 }
 
 // readServices reads all services and tasks.
@@ -240,6 +251,8 @@ func (f *feed) readServices(ctx context.Context) error {
 		return err
 	}
 	f.replace(slices.Collect(maps.Keys(f.services)), slices.Collect(maps.Keys(f.tasksOf[""])), services, tasks)
+	f.spans = newSpans(services, tasks, f.nodeNames)
+	f.putNetworks()
 	f.listsDue = dueAfter(len(services) + len(tasks))
 	return nil
 }
@@ -325,7 +338,7 @@ func (f *feed) replaceTasks(service string, old []string, rows map[string]taskRo
 func (f *feed) report() {
 	found, examined := f.doctor.findings()
 	all := slices.AppendSeq(nodeProblems(f.nodes, found), maps.Values(f.problems))
-	all = append(all, f.volumes.all(f.services)...)
+	all = slices.Concat(all, f.volumes.all(f.services), taskProblems(f.nodes))
 	if f.managers.Error != "" && !slices.ContainsFunc(all, func(p problem) bool { return p.rank == rankManagers && p.Level == levelError }) {
 		all = append(all, problem{Level: levelError, Title: "The managers don't respond", Text: sentence(f.managers.Error), Hint: "run 'shoal doctor' on a manager", rank: rankManagers})
 	}

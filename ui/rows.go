@@ -84,6 +84,7 @@ type networkRow struct {
 	Encrypted bool     `json:"encrypted,omitempty"`
 	Deny      bool     `json:"deny,omitempty"`
 	Isolated  bool     `json:"isolated,omitempty"` // its tasks don't reach each other
+	Fault     string   `json:"fault,omitempty"`    // what is wrong between its nodes
 }
 
 // maxText bounds what a list shows of a message of a program or registry.
@@ -207,7 +208,7 @@ func toTasks(tasks []*shoalv1.Task, nodes client.Names, lacking bool) map[string
 	row := func(t *shoalv1.Task) taskRow {
 		st := t.GetStatus()
 		r := taskRow{Name: replicaName(t, nodes), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
-			Deaf: deaf(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
+			Deaf: deaf(t) || refuses(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired
 		}

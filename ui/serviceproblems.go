@@ -38,7 +38,7 @@ func serviceProblem(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Name
 	slices.SortFunc(d.tasks, func(a, b *shoalv1.Task) int {
 		return cmp.Or(cmp.Compare(b.CreatedMs, a.CreatedMs), cmp.Compare(a.Id, b.Id))
 	})
-	for _, find := range []func() *problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.notReady, d.nodeFault, d.rolledBack} {
+	for _, find := range []func() *problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.misbound, d.notReady, d.nodeFault, d.rolledBack} {
 		p := find()
 		if p == nil {
 			continue
@@ -70,11 +70,16 @@ func (d diagnosis) newest(match func(*shoalv1.Task) bool) *shoalv1.Task {
 
 // about says where a task is, and what it reports.
 func (d diagnosis) about(t *shoalv1.Task) string {
+	return short(d.where(t) + ": " + cmp.Or(client.Reason(t), t.GetStatus().GetState()))
+}
+
+// where names a task and its node.
+func (d diagnosis) where(t *shoalv1.Task) string {
 	where := replicaName(t, d.nodes)
 	if where == shortName(t) {
 		where += " on " + cmp.Or(d.nodes.Of(t.Node), "no node")
 	}
-	return short(where + ": " + cmp.Or(client.Reason(t), t.GetStatus().GetState()))
+	return where
 }
 
 func (d diagnosis) seeLogs() string { return "see its output with 'shoal svc logs " + d.name + "'" }

@@ -42,7 +42,7 @@ function networkRow(network: Network) {
           {services.length > MOST_SERVICES && `and ${number(services.length - MOST_SERVICES)} more`}
         </p>
       </td>
-      <td>{reach(network)}</td>
+      <td>{network.fault ? <span class="tag error">{network.fault}</span> : reach(network)}</td>
     </tr>
   );
 }

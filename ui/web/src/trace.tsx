@@ -24,6 +24,7 @@ interface Path {
 interface Result {
   reaches: boolean;
   verdict: string;
+  warning?: string;
   hint?: string;
   paths?: Path[];
 }
@@ -44,9 +45,10 @@ function stepRow(step: Step) {
 function Paths({ result }: { result: Result }) {
   const brokenFirst = [...(result.paths ?? [])].sort((a, b) => Number(a.reaches) - Number(b.reaches));
   const [paths, pager] = usePage(brokenFirst, 10);
+  const tone = !result.reaches ? "error" : result.warning ? "warn" : "fine";
   return (
     <>
-      <p class={result.reaches ? "banner fine" : "banner error"} role="status">
+      <p class={`banner ${tone}`} role="status">
         {result.verdict}
       </p>
       {result.hint && (

@@ -56,6 +56,7 @@ export interface Network {
   encrypted?: boolean;
   deny?: boolean;
   isolated?: boolean;
+  fault?: string;
 }
 
 export interface ClusterEvent {
