@@ -497,7 +497,10 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			by.node, by.choices = on, int(resp.Choices)
 		}
 		if resp.End == Refused || resp.End == Dropped {
-			p.Warning, p.Hint = "", resp.Hint
+			p.Warning = ""
+		}
+		if p.Warning == "" {
+			p.Hint = resp.Hint
 		}
 		switch resp.End {
 		case Delivered:
