@@ -167,9 +167,13 @@ func (q *query) send(i int) bool {
 	}
 	t.sent = now
 	t.sends++
-	if f.sending(t.key, now) && i < len(q.tries)-1 {
+	surplus, heard := f.sending(t.key, now)
+	if surplus && i < len(q.tries)-1 {
 		q.unclaim() // like a lost packet: it is sent again in time
 		return true
+	}
+	if t.running == 0 && heard.After(t.asked) {
+		t.asked = now // the resolver was only slow, and gets this question now for the first time
 	}
 	if !f.begin() {
 		return false

@@ -19,7 +19,8 @@ import (
 // matter. That clock stands still while a goroutine spins: a test that times out has found a spin.
 
 // fakeNet is a server whose resolvers are named by letters, and behave accordingly:
-// g is good, s is silent, c has a closed port, r refuses, n knows no name, l loses each first packet.
+// g is good, s is silent, c has a closed port, r refuses, n knows no name, l loses each first packet,
+// w is slow.
 type fakeNet struct {
 	*Server
 	dialTime time.Duration
@@ -41,7 +42,7 @@ func newFakeNet(t *testing.T, sockets int) *fakeNet {
 	return n
 }
 
-func (n *fakeNet) dial(_ context.Context, _, _ string, to netip.AddrPort) (net.Conn, error) {
+func (n *fakeNet) dial(ctx context.Context, _, _ string, to netip.AddrPort) (net.Conn, error) {
 	time.Sleep(n.dialTime)
 	kind := to.Addr().As4()[3]
 	if kind == 'c' {
@@ -62,6 +63,11 @@ func (n *fakeNet) dial(_ context.Context, _, _ string, to netip.AddrPort) (net.C
 		case 'l':
 			if _, again := n.lost.LoadOrStore(lower(name), true); !again {
 				return
+			}
+		case 'w':
+			select {
+			case <-time.After(1500 * time.Millisecond):
+			case <-ctx.Done():
 			}
 		case 'r':
 			m.Rcode = mdns.RcodeRefused
@@ -132,6 +138,7 @@ func TestOneGoodResolverAnswersABurst(t *testing.T) {
 	}{
 		{"sg", maxSockets, mdns.RcodeSuccess}, {"sssg", maxSockets, mdns.RcodeSuccess}, {"crsg", maxSockets, mdns.RcodeSuccess},
 		{"sl", maxSockets, mdns.RcodeSuccess}, {"sn", maxSockets, mdns.RcodeNameError}, {"ssg", 2048, mdns.RcodeSuccess},
+		{"wn", maxSockets, mdns.RcodeSuccess},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			if got := newFakeNet(t, tc.sockets).burst(tc.resolvers, "test", names); got[tc.rcode] != names {

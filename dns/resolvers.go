@@ -268,11 +268,12 @@ func (f *forwarder) newTry(k serverKey) try {
 	return t
 }
 
-// sending is [health.sending] for a resolver.
-func (f *forwarder) sending(k serverKey, now time.Time) (surplus bool) {
+// sending is [health.sending] for a resolver. It also returns when the resolver last answered.
+func (f *forwarder) sending(k serverKey, now time.Time) (surplus bool, heard time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.healthOf(k).sending(now)
+	h := f.healthOf(k)
+	return h.sending(now), h.heard
 }
 
 // heard notes that a resolver answered.
