@@ -118,6 +118,24 @@ func ValidatePorts(ports []Port) error {
 	return nil
 }
 
+// DistinctPorts checks ports that were given with host addresses, and drops repeats. Both 0.0.0.0 and
+// :: stand for all addresses of a node, so a port that is given for both is one port.
+func DistinctPorts(ports []Port) ([]Port, error) {
+	var out []Port
+	seen := map[Port]bool{}
+	for _, p := range ports {
+		if !seen[p] || p.Published == 0 {
+			out = append(out, p)
+		}
+		seen[p] = true
+	}
+	err := ValidatePorts(out)
+	if err != nil && len(out) <= MaxPorts && !slices.ContainsFunc(out, func(p Port) bool { return p.Validate() != nil }) {
+		err = fmt.Errorf("%w: 0.0.0.0 and :: both stand for all addresses, of IPv4 and IPv6: give the port once, or for single addresses", err)
+	}
+	return out, err
+}
+
 // ComparePorts orders ports.
 func ComparePorts(a, b Port) int {
 	return cmp.Or(cmp.Compare(a.Published, b.Published), strings.Compare(a.Protocol, b.Protocol),

@@ -377,6 +377,8 @@ func endpoint(mode string, ports []types.ServicePortConfig) (*swarm.EndpointSpec
 			}
 			if !a.IsUnspecified() {
 				addrs[c] = a
+			} else if !addrs[c].IsValid() && slices.Contains(out.Ports, c) {
+				continue // 0.0.0.0 and :: are one
 			}
 		}
 		out.Ports = append(out.Ports, c)
