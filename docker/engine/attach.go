@@ -58,7 +58,7 @@ func current(ctx context.Context, node *client.Attacher, netns string) (*shoalv1
 }
 
 // attach puts a container on a network, and returns its task's ID.
-func (e *Engine) attach(ctx context.Context, ep endpoint, netns string) (string, error) {
+func (e *Engine) attach(ctx context.Context, ep endpoint, ports choices, netns string) (string, error) {
 	node, err := e.node(ctx)
 	if err != nil {
 		return "", err
@@ -67,11 +67,9 @@ func (e *Engine) attach(ctx context.Context, ep endpoint, netns string) (string,
 	if err != nil {
 		return "", err
 	}
-	at := &shoalv1.NetworkAttachment{Network: ep.Network, Addrs: []string{ep.Addr}, Iface: iface(task), Mac: strings.ToLower(ep.MAC)}
+	at := &shoalv1.NetworkAttachment{Network: ep.Network, Addrs: []string{ep.Addr}, Iface: iface(task, netns), Mac: strings.ToLower(ep.MAC)}
 	if task == nil {
-		id := filepath.Base(netns)
-		task, err = node.Create(ctx, &shoalv1.CreateTaskRequest{Name: "docker-" + id, Ports: api.Ports(ep.Ports), Networks: []*shoalv1.NetworkAttachment{at},
-			Spec: api.TaskSpec(spec.TaskSpec{Owner: spec.Owner{Kind: spec.OwnerDocker, ID: id, Netns: netns}, AutoRemove: true})})
+		task, err = createTask(ctx, node, at, ports, netns)
 	} else if client.AttachmentOn(task, ep.Network) == nil {
 		err = node.Connect(ctx, &shoalv1.ConnectNetworkRequest{Network: ep.Network, Target: task.GetId(), Addrs: at.GetAddrs(), Iface: at.GetIface(), Mac: at.GetMac()})
 	}
@@ -90,11 +88,33 @@ func (e *Engine) attach(ctx context.Context, ep endpoint, netns string) (string,
 	return task.GetId(), nil
 }
 
-// iface is the name of a container's next interface.
-func iface(t *shoalv1.Task) string {
+// createTask makes a container's task, with the first free port of each range.
+func createTask(ctx context.Context, node *client.Attacher, at *shoalv1.NetworkAttachment, choices choices, netns string) (*shoalv1.Task, error) {
+	id := filepath.Base(netns)
+	for {
+		ports, err := choices.ports()
+		if err != nil {
+			return nil, err
+		}
+		task, err := node.Create(ctx, &shoalv1.CreateTaskRequest{Name: "docker-" + id, Ports: api.Ports(ports), Networks: []*shoalv1.NetworkAttachment{at},
+			Spec: api.TaskSpec(spec.TaskSpec{Owner: spec.Owner{Kind: spec.OwnerDocker, ID: id, Netns: netns}, AutoRemove: true})})
+		if err == nil {
+			return task, nil
+		}
+		if err := choices.avoid(err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// iface is the name of a container's next interface. The container may have made some itself.
+func iface(t *shoalv1.Task, netns string) string {
 	for i := firstIface; ; i++ {
 		name := "eth" + strconv.Itoa(i)
-		if !slices.ContainsFunc(t.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.Iface == name }) {
+		if slices.ContainsFunc(t.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.Iface == name }) {
+			continue
+		}
+		if _, _, err := nl.DeviceAt(netns, name); err != nil {
 			return name
 		}
 	}

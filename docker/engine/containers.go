@@ -18,12 +18,13 @@ import (
 )
 
 // uses reports whether a container is on one of Shoal's networks.
-func (e *Engine) uses(c container.Summary) bool {
+func (r *run) uses(c container.Summary) bool {
 	if c.NetworkSettings == nil {
 		return false
 	}
-	for _, n := range c.NetworkSettings.Networks {
-		if _, ours := e.store.network(n.NetworkID); ours {
+	for name, n := range c.NetworkSettings.Networks {
+		// A container has only the name until it starts on the network.
+		if _, ours := r.store.network(n.NetworkID); ours || n.NetworkID == "" && r.names[name] {
 			return true
 		}
 	}
@@ -130,14 +131,14 @@ func unready(s *container.State) string {
 	return ""
 }
 
-// revive starts a container with a restart policy that the Engine couldn't restart while the agent
-// or the managers were away. The Engine itself doesn't try again.
-func (r *run) revive(ctx context.Context, id string) {
+// revive starts a container with a restart policy that the Engine couldn't restart, if over says
+// that the cause of that failure is over. The Engine itself doesn't try again.
+func (r *run) revive(ctx context.Context, id string, over func(failure string) bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	got, err := r.docker.ContainerInspect(ctx, id, docker.ContainerInspectOptions{})
 	c := got.Container
-	if err != nil || c.State == nil || c.HostConfig == nil || c.HostConfig.RestartPolicy.IsNone() || !r.wasAway(c.State.Error) {
+	if err != nil || c.State == nil || c.HostConfig == nil || c.HostConfig.RestartPolicy.IsNone() || !over(c.State.Error) {
 		return
 	}
 	r.cfg.Log.Info("starting a container that Docker Engine couldn't restart without Shoal", "container", c.Name, "reason", c.State.Error)

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-
-	"github.com/shoalnet/shoal/spec"
 )
 
 // The keys of the Engine's options are those of moby's libnetwork/netlabel.
@@ -26,12 +24,18 @@ func (e *Engine) createNetwork(_ context.Context, r networkRequest) (any, error)
 	return struct{}{}, e.store.change(func(s *records) { s.Networks[r.NetworkID] = id })
 }
 
-func (e *Engine) deleteNetwork(_ context.Context, r networkRequest) (any, error) {
+func (e *Engine) deleteNetwork(ctx context.Context, r networkRequest) (any, error) {
 	if _, ok := e.store.network(r.NetworkID); !ok {
 		return struct{}{}, nil
 	}
-	e.kick() // a person may have removed it by mistake
-	return struct{}{}, e.store.change(func(s *records) { delete(s.Networks, r.NetworkID) })
+	if err := e.store.change(func(s *records) { s.retire(r.NetworkID) }); err != nil {
+		return nil, err
+	}
+	if own := e.removing.Load(); own == nil || *own != r.NetworkID {
+		e.awaitReplacement(ctx)
+		e.kick()
+	}
+	return struct{}{}, nil
 }
 
 type endpointRequest struct {
@@ -75,27 +79,6 @@ type joinRequest struct {
 	}
 }
 
-// portBinding is a published port. One without HostPort gets any.
-type portBinding struct {
-	Proto                       int // of IP
-	Port, HostPort, HostPortEnd int
-	HostIP                      string
-}
-
-// protocols are those that ports can have, by their number in IP (netinet/in.h).
-var protocols = map[int]string{6: "tcp", 17: "udp", 132: "sctp"}
-
-func (b portBinding) port() (spec.Port, error) {
-	out := spec.Port{Published: uint16(b.HostPort), Target: uint16(b.Port), Protocol: protocols[b.Proto], Mode: spec.PortHost}
-	if b.Port < 1 || b.Port > 65535 || b.HostPort < 0 || b.HostPort > 65535 || out.Protocol == "" {
-		return out, fmt.Errorf("published port %d to %d, protocol %d: use ports 1 to 65535 of TCP, UDP or SCTP", b.HostPort, b.Port, b.Proto)
-	}
-	if a, err := netip.ParseAddr(b.HostIP); err == nil && !a.IsUnspecified() {
-		out.Addr = a.Unmap()
-	}
-	return out, nil
-}
-
 // joined is the answer to a join. Shoal makes the interface itself, in the container's namespace:
 // so there is none that the Engine has to move, and no gateway of its own that it has to add.
 type joined struct{ DisableGatewayService bool }
@@ -105,14 +88,11 @@ func (e *Engine) join(ctx context.Context, r joinRequest) (any, error) {
 	if !ok {
 		return nil, fmt.Errorf("endpoint %s is unknown", r.EndpointID)
 	}
-	for _, b := range r.Options.Ports {
-		p, err := b.port()
-		if err != nil {
-			return nil, err
-		}
-		ep.Ports = append(ep.Ports, p)
+	ports, err := choicesOf(r.Options.Ports)
+	if err != nil {
+		return nil, err
 	}
-	task, err := e.attach(ctx, ep, r.SandboxKey)
+	task, err := e.attach(ctx, ep, ports, r.SandboxKey)
 	if err != nil {
 		return nil, err
 	}

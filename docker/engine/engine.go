@@ -21,6 +21,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalnet/shoal/client"
@@ -49,6 +50,10 @@ type Engine struct {
 	store *store
 	wake  chan struct{} // something has changed that the Engine's side depends on
 
+	waiting  chan chan struct{}     // each is closed after the next comparison
+	inStep   atomic.Bool            // the last comparison went well
+	removing atomic.Pointer[string] // the Engine's ID of the network that a comparison is removing
+
 	mu       sync.Mutex
 	findings []string
 }
@@ -67,7 +72,7 @@ func New(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Engine{cfg: cfg, store: s, wake: make(chan struct{}, 1)}, nil
+	return &Engine{cfg: cfg, store: s, wake: make(chan struct{}, 1), waiting: make(chan chan struct{})}, nil
 }
 
 // Run serves the Engine until ctx ends.

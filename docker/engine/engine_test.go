@@ -2,11 +2,14 @@ package engine
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/shoalnet/shoal/spec"
 )
 
 // call sends a request as the Engine does, and returns the answer.
@@ -120,4 +123,25 @@ func FuzzCalls(f *testing.F) {
 			e.handler().ServeHTTP(w, httptest.NewRequest("POST", "/"+method, strings.NewReader(body)))
 		}
 	})
+}
+
+// TestPortRanges: the ports of one container don't take each other's numbers.
+func TestPortRanges(t *testing.T) {
+	const sctp = 132 // no socket of this machine is asked
+	for want, bindings := range map[string][]portBinding{
+		"[*:8000->80/sctp (host)]": {{sctp, 80, 8000, 8000, "0.0.0.0"}, {sctp, 80, 8000, 8000, "::"}},
+		"[*:8000->82/sctp (host) *:8001->81/sctp (host) *:8002->80/sctp (host)]": {{sctp, 80, 8000, 8009, ""}, {sctp, 81, 8000, 8001, ""}, {sctp, 82, 8000, 0, ""}},
+		"all ports from 65534 to 65535/sctp":                                     {{sctp, 80, 65534, 65535, ""}, {sctp, 81, 65534, 65535, ""}, {sctp, 82, 65534, 65535, ""}},
+		"both stand for all addresses":                                           {{sctp, 80, 8000, 8000, "127.0.0.1"}, {sctp, 80, 8000, 8000, "::"}},
+		"use ports 1 to 65535":                                                   {{sctp, 80, 8000, 70000, ""}},
+	} {
+		var ports []spec.Port
+		all, err := choicesOf(bindings)
+		if err == nil {
+			ports, err = all.ports()
+		}
+		if got := fmt.Sprint(ports, err); !strings.Contains(got, want) || (err == nil) != strings.HasPrefix(want, "[") {
+			t.Errorf("%v: %s, want %s", bindings, got, want)
+		}
+	}
 }

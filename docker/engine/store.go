@@ -11,7 +11,6 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/internal/durable"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // store keeps what the Engine has said once and expects to be known ever after: it names networks
@@ -26,15 +25,16 @@ type store struct {
 type records struct {
 	Networks  map[string]string   `json:"networks,omitempty"`  // Shoal's ID by the Engine's
 	Endpoints map[string]endpoint `json:"endpoints,omitempty"` // by the Engine's ID
+	// Former is like Networks, for those that the Engine has removed while containers still name them.
+	Former map[string]string `json:"former,omitempty"`
 }
 
 // endpoint is a container's interface on a network.
 type endpoint struct {
-	Network string      `json:"network"` // Shoal's ID
-	Addr    string      `json:"addr,omitempty"`
-	MAC     string      `json:"mac,omitempty"`
-	Ports   []spec.Port `json:"ports,omitempty"`
-	Task    string      `json:"task,omitempty"` // ID, once it is attached
+	Network string `json:"network"` // Shoal's ID
+	Addr    string `json:"addr,omitempty"`
+	MAC     string `json:"mac,omitempty"`
+	Task    string `json:"task,omitempty"` // ID, once it is attached
 }
 
 func openStore(path string, log *slog.Logger) (*store, error) {
@@ -53,6 +53,9 @@ func openStore(path string, log *slog.Logger) (*store, error) {
 	if s.Networks == nil {
 		s.Networks = map[string]string{}
 	}
+	if s.Former == nil {
+		s.Former = map[string]string{}
+	}
 	if s.Endpoints == nil {
 		s.Endpoints = map[string]endpoint{}
 	}
@@ -63,7 +66,7 @@ func openStore(path string, log *slog.Logger) (*store, error) {
 func (s *store) change(fn func(*records)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was := records{maps.Clone(s.Networks), maps.Clone(s.Endpoints)}
+	was := records{maps.Clone(s.Networks), maps.Clone(s.Endpoints), maps.Clone(s.Former)}
 	fn(&s.records)
 	b, err := json.Marshal(s.records)
 	if err == nil {
@@ -81,6 +84,13 @@ func (s *store) network(id string) (string, bool) {
 	defer s.mu.Unlock()
 	n, ok := s.Networks[id]
 	return n, ok
+}
+
+// networks returns copies of the present and the former networks.
+func (s *store) networks() (present, former map[string]string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.Networks), maps.Clone(s.Former)
 }
 
 func (s *store) endpoint(id string) (endpoint, bool) {

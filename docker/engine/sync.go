@@ -102,6 +102,7 @@ type run struct {
 	docker *docker.Client
 	node   *client.Attacher
 
+	names    map[string]bool     // of Shoal's networks in the Engine
 	refused  map[string][]string // findings, by the ID of each task that was described
 	revived  map[string]bool     // containers that revive has tried
 	reviving sync.WaitGroup
@@ -119,13 +120,18 @@ func (r *run) follow(ctx context.Context, ok func()) error {
 	wg.Go(func() { r.watchNetworks(ctx) })
 	tick := time.NewTicker(syncInterval)
 	defer tick.Stop()
-	for changed := ""; ; {
-		if err := r.compare(ctx, changed); err != nil {
+	defer r.inStep.Store(false)
+	for changed, done := "", make(chan struct{}); ; {
+		err := r.compare(ctx, changed)
+		r.inStep.Store(err == nil)
+		close(done)
+		if err != nil {
 			return err
 		}
 		ok()
-		changed = ""
+		changed, done = "", make(chan struct{})
 		select {
+		case done = <-r.waiting:
 		case m := <-events.Messages:
 			changed = cmp.Or(m.Actor.Attributes["container"], m.Actor.ID)
 		case err := <-events.Err:
@@ -175,15 +181,21 @@ func (r *run) compare(session context.Context, changed string) error {
 	if err != nil {
 		return err
 	}
+	_, former := r.store.networks()
 	list, err := r.docker.ContainerList(ctx, docker.ContainerListOptions{All: true})
 	if err != nil {
 		return err
 	}
+	unbound, err := r.rebindAll(ctx, session, former, list.Items)
+	if err != nil {
+		return err
+	}
+	findings = append(findings, unbound...)
 	containers := slices.DeleteFunc(list.Items, func(c container.Summary) bool { return !r.uses(c) })
 	for _, c := range containers {
 		if c.State == container.StateExited && !r.revived[c.ID] {
 			r.revived[c.ID] = true
-			r.reviving.Go(func() { r.revive(session, c.ID) })
+			r.reviving.Go(func() { r.revive(session, c.ID, r.wasAway) })
 		}
 	}
 	maps.DeleteFunc(r.revived, func(id string, _ bool) bool {
@@ -217,12 +229,15 @@ func (r *run) networks(ctx context.Context) (findings []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	gone, _ := r.store.networks()
 	list, err := r.docker.NetworkList(ctx, docker.NetworkListOptions{})
 	if err != nil {
 		return nil, err
 	}
 	taken := map[string]bool{}
+	r.names = map[string]bool{}
 	for _, n := range list.Items {
+		delete(gone, n.ID)
 		id := n.Labels[labelNetwork]
 		_, stays := wanted[id]
 		switch {
@@ -230,21 +245,32 @@ func (r *run) networks(ctx context.Context) (findings []string, err error) {
 			taken[n.Name] = true
 		case stays:
 			delete(wanted, id)
+			r.names[n.Name] = true
 			if _, ok := r.store.network(n.ID); !ok { // the record was lost
-				err = errors.Join(err, r.store.change(func(s *records) { s.Networks[n.ID] = id }))
+				err = errors.Join(err, r.store.change(func(s *records) {
+					s.Networks[n.ID] = id
+					delete(s.Former, n.ID)
+				}))
 			}
 		default:
+			r.removing.Store(&n.ID)
 			if _, err := r.docker.NetworkRemove(ctx, n.ID, docker.NetworkRemoveOptions{}); err != nil {
 				taken[n.Name] = true
 				findings = append(findings, fmt.Sprintf("can't remove Docker's network %s, which is gone from Shoal: %v: disconnect its containers", n.Name, err))
 			}
+			r.removing.Store(nil)
 		}
+	}
+	for id := range gone { // removed while the agent was down
+		err = errors.Join(err, r.store.change(func(s *records) { s.retire(id) }))
 	}
 	for _, n := range wanted {
 		if taken[n.Name] {
 			findings = append(findings, fmt.Sprintf("Docker has a network %s of its own, so its containers can't use Shoal's: remove it with 'docker network rm %s', or give Shoal's another name", n.Name, n.Name))
 		} else if err := r.create(ctx, r.docker, n); err != nil {
 			findings = append(findings, fmt.Sprintf("can't create network %s in Docker: %v", n.Name, err))
+		} else {
+			r.names[n.Name] = true
 		}
 	}
 	return findings, err
