@@ -71,20 +71,18 @@ type plugin struct{ socket string }
 // call is one command for one container.
 type call struct {
 	request
-	api  *client.Client
-	node *client.Attacher // set by dial
+	invalid error // why the request can't be decoded; only DEL goes on
+	api     *client.Client
+	node    *client.Attacher // set by dial
 }
 
 // with makes a command of fn: it decodes what the runtime gives, finds the agent, and bounds it all.
 func (p plugin) with(timeout time.Duration, fn func(context.Context, *call) error) func(*skel.CmdArgs) error {
 	return func(args *skel.CmdArgs) error {
-		r, err := parse(args)
-		if err != nil {
-			return err
-		}
+		r, invalid := parse(args)
 		socket := cmp.Or(r.Socket, p.socket)
 		late, err := inTurn(filepath.Join(filepath.Dir(socket), "cni.lock"), timeout, args.ContainerID != "", func(ctx context.Context) error {
-			return fn(ctx, &call{request: r, api: client.New(socket)})
+			return fn(ctx, &call{request: r, invalid: invalid, api: client.New(socket)})
 		})
 		if err == nil {
 			return nil
@@ -101,12 +99,23 @@ func (p plugin) with(timeout time.Duration, fn func(context.Context, *call) erro
 		if coded {
 			return told
 		}
-		code := types.ErrInternal
-		if client.IsRetryable(err) {
-			code = types.ErrTryAgainLater
-		}
-		return types.NewError(code, "network "+r.Network+": "+client.Message(err), "")
+		return types.NewError(codeOf(err), "network "+r.Network+": "+client.Message(err), "")
 	}
+}
+
+// codeOf returns CNI's code for an error. Runtimes retry after "try again later", so only faults
+// that pass by themselves get that code.
+func codeOf(err error) uint {
+	var called *connect.Error
+	switch {
+	case !errors.As(err, &called):
+		return types.ErrInternal
+	case client.IsRetryable(err), called.Code() == connect.CodeAborted, strings.HasSuffix(called.Message(), "try again in a moment"):
+		return types.ErrTryAgainLater
+	case slices.Contains([]connect.Code{connect.CodeInvalidArgument, connect.CodeNotFound}, called.Code()):
+		return types.ErrInvalidNetworkConfig
+	}
+	return types.ErrInternal
 }
 
 // dial sets c.node.
@@ -143,9 +152,15 @@ func (c *call) find(ctx context.Context) (*shoalv1.Task, error) {
 
 // add attaches the container.
 func (p plugin) add(ctx context.Context, c *call) error {
+	if c.invalid != nil {
+		return c.invalid
+	}
 	prev, err := c.previous()
 	if err != nil {
 		return err
+	}
+	if err := (spec.NetworkAttachment{Iface: c.at.Iface}).ValidateLink(); err != nil {
+		return types.NewError(types.ErrInvalidEnvironmentVariables, "CNI_IFNAME: "+err.Error(), "")
 	}
 	network, err := c.network(ctx)
 	if err != nil {
@@ -194,6 +209,9 @@ func (c *call) attach(ctx context.Context, network spec.Network) (*shoalv1.Task,
 			// Of an earlier run of the container, whose end nobody has told.
 			t, err = nil, c.node.Remove(ctx, t.GetId())
 		}
+		if err == nil {
+			err = c.nameIsFree()
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -214,10 +232,25 @@ func (c *call) attach(ctx context.Context, network spec.Network) (*shoalv1.Task,
 	}
 }
 
+// nameIsFree fails if the container has an interface of the wanted name, or no network namespace.
+func (c *call) nameIsFree() error {
+	_, _, err := nl.DeviceAt(c.owner.Netns, c.at.Iface)
+	switch {
+	case err == nil:
+		return types.NewError(types.ErrInvalidEnvironmentVariables, fmt.Sprintf("CNI_IFNAME: container %s has an interface %s already: use another name", short(c.owner.ID), c.at.Iface), "")
+	case !nl.IsNamespace(c.owner.Netns):
+		return types.NewError(types.ErrInvalidEnvironmentVariables, fmt.Sprintf("CNI_NETNS: %s is no network namespace: check that the container still runs", c.owner.Netns), "")
+	case nl.Absent(err):
+		return nil
+	}
+	return err
+}
+
 // connect attaches a container that wants a name to a further network.
 func (c *call) connect(ctx context.Context, t *shoalv1.Task, network, wanted string) error {
 	if a := client.AttachmentOn(t, network); a != nil {
-		return fmt.Errorf("container %s is on the network already, with interface %s", short(c.owner.ID), a.GetIface())
+		return types.NewError(types.ErrInvalidNetworkConfig, fmt.Sprintf("container %s is on the network already, with interface %s: "+
+			"a container has one interface on each of Shoal's networks, so use another network for %s", short(c.owner.ID), a.GetIface(), c.at.Iface), "")
 	}
 	return c.node.Connect(ctx, &shoalv1.ConnectNetworkRequest{Network: network, Target: t.GetId(),
 		Aliases: c.aliases(t.GetName(), wanted), Addrs: texts(c.at.Addrs), Iface: c.at.Iface, Mac: c.at.MAC})
@@ -232,19 +265,25 @@ func (c *call) aliases(name, wanted string) []string {
 	return append(slices.Clone(c.at.Aliases), wanted)
 }
 
-// del takes the container off the network. One that isn't there is no error.
+// del takes the container off the network. One that isn't there is no error, and neither is a
+// wrong configuration: DEL also follows an ADD that failed for it.
 func (p plugin) del(ctx context.Context, c *call) error {
 	t, err := c.find(ctx)
 	if err != nil {
-		if errors.Is(err, client.ErrNoCluster) || !exists(c.owner.Netns) {
+		if errors.Is(err, client.ErrNoCluster) || c.invalid != nil || !exists(c.owner.Netns) {
 			return nil // the agent frees the addresses when it is back
 		}
 		return err
 	}
 	for _, a := range t.GetAttachments() {
-		if a.GetIface() == c.at.Iface {
-			return c.node.Detach(ctx, t, a.GetNetwork())
+		if a.GetIface() != c.at.Iface {
+			continue
 		}
+		// ADD may have failed because the container has that interface on another network.
+		if n, err := c.network(ctx); err == nil && n.ID != a.GetNetwork() || connect.CodeOf(err) == connect.CodeNotFound {
+			return nil
+		}
+		return c.node.Detach(ctx, t, a.GetNetwork())
 	}
 	return nil
 }
@@ -256,6 +295,9 @@ func exists(path string) bool {
 
 // gc takes the containers off the network that the runtime doesn't know any more.
 func (p plugin) gc(ctx context.Context, c *call) error {
+	if c.invalid != nil {
+		return c.invalid
+	}
 	network, err := c.network(ctx)
 	if err != nil {
 		return err
@@ -276,6 +318,9 @@ func (p plugin) gc(ctx context.Context, c *call) error {
 
 // status tells whether containers can be attached now.
 func (p plugin) status(ctx context.Context, c *call) error {
+	if c.invalid != nil {
+		return c.invalid
+	}
 	if _, err := c.network(ctx); err != nil {
 		return types.NewError(errNotAvailable, "network "+c.Network+" is not available: "+client.Message(err), "")
 	}
@@ -284,6 +329,9 @@ func (p plugin) status(ctx context.Context, c *call) error {
 
 // check compares the container with what ADD has said.
 func (p plugin) check(ctx context.Context, c *call) error {
+	if c.invalid != nil {
+		return c.invalid
+	}
 	if c.RawPrevResult == nil {
 		return types.NewError(types.ErrInvalidNetworkConfig, "CHECK needs the result of ADD as prevResult", "")
 	}

@@ -32,6 +32,8 @@ func TestParse(t *testing.T) {
 			"cni-3f0c1d5b92aa on app: [] [] mac= ports=[*:8080->80/tcp (host) 127.0.0.1:53->53/udp (host)]"},
 		{`{"name": "app", "args": {"cni": {"ips": ["10.0.1.9"], "mac": "02:00:00:00:00:0b"}}}`, "MAC=02:00:00:00:00:0a", "cni-3f0c1d5b92aa on app: [] [10.0.1.9] mac=02:00:00:00:00:0b ports=[]"},
 		{`{"name": "app", "args": {"cni": {"mac": "02:00:00:00:00:0b"}}, "runtimeConfig": {"mac": "02:00:00:00:00:0c"}}`, "", "cni-3f0c1d5b92aa on app: [] [] mac=02:00:00:00:00:0c ports=[]"},
+		{`{"name": "app", "runtimeConfig": {"portMappings": [{"hostPort": 8080, "containerPort": 80, "hostIP": "0.0.0.0"}, {"hostPort": 8080, "containerPort": 80, "hostIP": "::"}]}}`, "",
+			"cni-3f0c1d5b92aa on app: [] [] mac= ports=[*:8080->80/tcp (host)]"},
 		{`{"name": "app"}`, "K8S_POD_NAME=10.0.0.1", "cni-3f0c1d5b92aa on app: [] [] mac= ports=[]"},
 	} {
 		r, err := parse(args(c.stdin, c.env))

@@ -96,8 +96,19 @@ type request struct {
 	bundle map[string]string // annotations of a container of nerdctl
 }
 
+// identify returns what names an attachment, which is all that DEL needs. It skips wrong values.
+func identify(args *skel.CmdArgs) request {
+	var c struct{ Name, Network, Socket string }
+	_ = json.Unmarshal(args.StdinData, &c) // parse reports the error
+	r := request{owner: spec.Owner{Kind: spec.OwnerCNI, ID: args.ContainerID, Netns: args.Netns}}
+	r.Name, r.Network, r.Socket = c.Name, cmp.Or(c.Network, c.Name), c.Socket
+	r.at = spec.NetworkAttachment{Network: r.Network, Iface: args.IfName}
+	return r
+}
+
+// parse returns what the runtime wants. With an error it still returns what identify does.
 func parse(args *skel.CmdArgs) (request, error) {
-	var r request
+	r := identify(args)
 	if err := json.Unmarshal(args.StdinData, &r.conf); err != nil {
 		return r, types.NewError(types.ErrDecodingFailure, "can't decode the network configuration", err.Error())
 	}
@@ -114,8 +125,6 @@ func parse(args *skel.CmdArgs) (request, error) {
 			return r, types.NewError(types.ErrInvalidEnvironmentVariables, "CNI_ARGS: "+err.Error(), "")
 		}
 	}
-	r.owner = spec.Owner{Kind: spec.OwnerCNI, ID: args.ContainerID, Netns: args.Netns}
-	r.at = spec.NetworkAttachment{Network: r.Network, Iface: args.IfName}
 	ips := slices.Concat(r.RuntimeConfig.IPs, r.Args.CNI.IPs)
 	if env.IP != "" {
 		ips = append(ips, strings.Split(string(env.IP), ",")...)
@@ -165,6 +174,10 @@ func parse(args *skel.CmdArgs) (request, error) {
 			}
 		}
 		r.ports = append(r.ports, out)
+	}
+	var err error
+	if r.ports, err = spec.DistinctPorts(r.ports); err != nil {
+		return bad("%v", err)
 	}
 	return r, nil
 }

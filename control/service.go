@@ -131,7 +131,11 @@ func (s *service) ConnectNetwork(ctx context.Context, req *connect.Request[shoal
 	if err != nil {
 		return nil, invalid(err)
 	}
-	res, err := s.m.Propose(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{Network: req.Msg.Network, Target: req.Msg.Target, Aliases: req.Msg.Aliases, Addrs: addrs, Iface: req.Msg.Iface, MAC: req.Msg.Mac}})
+	iface := req.Msg.GetIface()
+	if iface == "" {
+		s.m.fsm.read(func(st *state.State) { iface = st.NextAttachedIface(req.Msg.GetTarget()) })
+	}
+	res, err := s.m.Propose(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{Network: req.Msg.Network, Target: req.Msg.Target, Aliases: req.Msg.Aliases, Addrs: addrs, Iface: iface, MAC: req.Msg.Mac}})
 	if err != nil {
 		return nil, err
 	}

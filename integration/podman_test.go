@@ -107,7 +107,7 @@ func TestPodman(t *testing.T) {
 	s.ok("node1", "shoal run -d --name c --network app -- sleep 1000")
 	s.ok("node1", "shoal run -d --name d --network other -- sleep 1000")
 	p := s.podman("node2", "app", "other")
-	p.must("run -d --name box --label app=shop --network app --network-alias crate --ip 10.92.0.50 --mac-address 02:00:00:00:00:09 -p 18098:80 tools")
+	p.must("run -d --name box --label app=shop --network app --network-alias crate --ip 10.92.0.50 --mac-address 02:00:00:00:00:09 -p 0.0.0.0:18098:80 -p [::]:18098:80 tools")
 	s.ok("node1", "shoal svc create --name shop --network app --attach label=app=shop")
 	s.backends("shop", 1, 1)
 	for _, url := range []string{"http://box/", "http://crate/", "http://10.92.0.50/"} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/spec"
@@ -53,6 +54,22 @@ func (s *State) AttachedTasks(node string, like spec.Owner) (found []spec.Task, 
 		}
 	}
 	return s.sorted(out), all
+}
+
+// NextAttachedIface returns the name of a further interface for an attached container, or "" if ref
+// names none. It follows the highest of Shoal's, because lower ones may be another program's.
+func (s *State) NextAttachedIface(ref string) string {
+	t, err := s.task(ref)
+	if err != nil || !t.Spec.Owner.Foreign() {
+		return ""
+	}
+	next := 1 // with an interface like net1, the container probably has an eth0
+	for _, a := range t.Attachments {
+		if n, ok := spec.IfaceNumber(a.Iface); ok && n < spec.MaxIface {
+			next = max(next, n+1)
+		}
+	}
+	return "eth" + strconv.Itoa(next)
 }
 
 // FreeAddress returns a free address of a network's subnet, the nearest below last. The address

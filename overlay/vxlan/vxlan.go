@@ -193,6 +193,9 @@ func (s *space) dev(name string) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("device %s: %w", name, err)
 	}
+	if inTask := s.name != "" && !s.own; inTask && name != "lo" && !oursLink(l) {
+		return 0, fmt.Errorf("%s is the name of another program's device, so Shoal's %w", name, errNoDevice)
+	}
 	s.index[name] = l.Attrs().Index
 	return l.Attrs().Index, nil
 }
