@@ -196,6 +196,24 @@ func everyKind(c *cluster) {
 		c.must(Command{UpdateTask: &UpdateTask{Ref: "three", Restart: &always}})
 		refuse(Command{SetEncryption: &SetEncryption{}})
 	}
+	if c.level >= 8 {
+		for _, cmd := range []func(spec.Blob) Command{
+			func(b spec.Blob) Command { return Command{CreateBlob: &CreateBlob{Blob: b}} },
+			func(b spec.Blob) Command { return Command{ReplaceBlob: &ReplaceBlob{Blob: b}} },
+		} {
+			id := c.id("blob")
+			c.must(cmd(spec.Blob{ID: id, Kind: spec.KindSecret, Name: "pw", Data: []byte(id)}))
+		}
+		c.must(Command{ReportVolumes: &ReportVolumes{Node: ns[0].id, Index: c.s.Index(), Found: []FoundVolume{{Name: "kept", Created: 1}}}})
+		refuse(Command{MoveVolume: &MoveVolume{ID: c.id("move"), Name: "nosuch", To: "n2"}})
+		pool := svcSpec("pool", 7)
+		pool.Spread = []string{"node.labels.rack"}
+		c.service(pool)
+		c.settle()
+		c.avail(ns[1], spec.AvailabilityActive)
+		c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}})
+		c.settle()
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

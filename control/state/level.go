@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 8
+const Level = 9
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -33,6 +33,7 @@ var Levels = []string{
 	6: "encrypted networks; who may connect to a service; how a service's connections are balanced; attachments that are no task's",
 	7: "containers of Docker Engine; what is learned of an attached container later: its ID, labels and aliases; attaching on workers, with any interface name; services of attached containers; large clusters",
 	8: "replicas that stay with their volumes; moves of volumes; new versions of secrets and configs; updates that keep tasks if these notice no change; removal of networks while a node is down; all forms of templates that a swarm accepts",
+	9: "rebalancing that evens out nested preferences, also on nodes with limits",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

@@ -25,6 +25,24 @@ func (s *State) rebalance(v *service) error {
 			at[i] = append(at[i], t)
 		}
 	}
+	choose := p.surplus
+	if s.rules < levelEvenOut {
+		choose = p.moves
+	}
+	moved := choose(sv, at)
+	if len(moved) > 0 && s.tracksVolumes() && v.hasSlotVolumes() {
+		return failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
+			"move one with 'shoal volume move VOLUME NODE'", v.Spec.Name)
+	}
+	for _, t := range moved {
+		t.rev = 0
+	}
+	v.Update = nil // it is over, and what is done now is by the policy for updates
+	return nil
+}
+
+// moves returns the replicas to replace below levelEvenOut.
+func (p *planner) moves(sv *servicePlan, at [][]*task) []*task {
 	// Group by group of the outermost preference, then within each, at last node by node.
 	each := make([]int, len(p.nodes))
 	for i := range each {
@@ -38,15 +56,7 @@ func (s *State) rebalance(v *service) error {
 		}
 		above = g
 	}
-	if len(moved) > 0 && s.tracksVolumes() && v.hasSlotVolumes() {
-		return failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
-			"move one with 'shoal volume move VOLUME NODE'", v.Spec.Name)
-	}
-	for _, t := range moved {
-		t.rev = 0
-	}
-	v.Update = nil // it is over, and what is done now is by the policy for updates
-	return nil
+	return moved
 }
 
 // move returns one task of the fullest of the groups g that are of one group above, to
