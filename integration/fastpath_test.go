@@ -94,7 +94,8 @@ func TestHostBypass(t *testing.T) {
 				return fmt.Errorf("%+v", l)
 			}
 			n, way := byKernel()-before, s.ok("node1", "shoal trace c1 web:80")
-			if (n < 200) != bypass || strings.Contains(way, "host bypass") != bypass {
+			// Each answer has a SYN, which never takes the bypass, and at least two more packets.
+			if (n < 500) != bypass || strings.Contains(way, "host bypass") != bypass {
 				return fmt.Errorf("want bypass %t: the VXLAN device sent %d packets of 200 answers, and trace says %s", bypass, n, way)
 			}
 			return nil

@@ -22,7 +22,7 @@
 //
 //   - 10 s after a reset.
 //   - 300 s after data, or a probe of a closed window, that follows a tenth of a second of silence.
-//     All retransmissions to a peer that has vanished soon are such packets.
+//     Retransmissions to a peer that has vanished are such packets.
 //   - The time of an open connection after any other packet. A peer that is alive answers those that
 //     shorten the time, so the last packet of an idle connection always restores it.
 //
