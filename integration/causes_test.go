@@ -237,7 +237,7 @@ func TestCausesInTurn(t *testing.T) {
 		fault{name: "all replicas are unhealthy", breaks: service("ill", "--network app --replicas 2 --health-cmd 'echo no database; exit 3' --health-interval 1s -- WHOAMI"), mends: remove("ill"),
 			from: "cli", to: "ill:80", service: "ill", cause: "exit status 3: no database", doctorOn: manager},
 		fault{name: "a rule refuses", breaks: service("guarded", "--network app --allow-from srv -- WHOAMI"), mends: remove("guarded"),
-			from: "cli", to: "guarded:80", cause: "-", trace: `accepts connections only from srv \(--allow-from\)`},
+			from: "cli", to: "guarded:80", cause: "-", trace: `accepts connections only from service=srv \(--allow-from\)`},
 		fault{name: "different networks", breaks: service("apart", "--network back -- WHOAMI"), mends: remove("apart"),
 			from: "cli", to: "apart:80", cause: "-", trace: "share no network"},
 	)
