@@ -59,13 +59,13 @@ func (m *Manager) nodeFindings(st *state.State, n spec.Node) []*findings.Finding
 	m.mu.Unlock()
 	var out []*findings.Finding
 	add := func(id string, f *findings.Finding) {
-		if t, err := st.Task(id); err == nil && t.ID == id {
+		if t, ok := st.TaskByID(id); ok {
 			if t.Node != n.ID || !t.Live() {
 				return
 			}
-			f.Subject, id = "task "+t.Name, cmp.Or(t.Service, id)
+			f.Subject, id = "task "+t.Name, t.Service
 		}
-		if v, err := st.Service(id); err == nil && v.ID == id {
+		if v, ok := st.ServiceByID(id); ok {
 			f.Subject = "service " + v.Spec.Name
 		}
 		if f.Subject != "" && !f.Early {

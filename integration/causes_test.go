@@ -164,6 +164,7 @@ func TestCauses(t *testing.T) {
 		{name: "wrong port", from: "node1", to: "node2:8092", service: "wrongport", cause: wrongPort + `\W+publish 8092:80 instead`},
 		{name: "wrong protocol", breaks: []string{whoamiOn2 + "--name proto --network app -p 8093:80/udp -- WHOAMI -tcp= -udp="},
 			from: "node1", to: "node2:8093/udp", service: "proto", cause: "port 8093/udp leads to 80/udp, but the program listens on 80/tcp"},
+		{name: "a published port at ::1", from: "node1", to: "[::1]:8080", cause: ".", trace: `can't forward connections to ::1\W+connect to 127\.0\.0\.1`, doctorOn: []string{}},
 		{name: "only IPv4", breaks: []string{whoamiOn2 + "--name four --network both -- LISTEN 0.0.0.0:80"},
 			from: "cli", to: "four:80", works: true, service: "four", cause: `listens only on IPv4 \(0\.0\.0\.0:80\)`},
 		{name: "only IPv6", breaks: []string{whoamiOn2 + "--name six --network both -- LISTEN :::80"},

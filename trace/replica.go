@@ -35,14 +35,15 @@ func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *
 		}
 	}
 	// Ports of the modes host and local have a load balancer of their own, at the network's egress link.
-	if last.At == reserved.Input && resp.End == Refused && !strings.HasPrefix(resp.Reason, HostFirewall) && c.isNode(req.Dst) {
+	if last.At == reserved.Input && resp.End == Refused && !strings.HasPrefix(resp.Reason, HostFirewall) && c.toNode(req) {
 		c.unpublished(p, node, req)
 	}
 }
 
-func (c Cluster) isNode(addr string) bool {
-	e, _ := c.find(addr)
-	return e.node != nil
+// toNode reports whether a packet is for an address of a node.
+func (c Cluster) toNode(req *shoalv1.TraceRequest) bool {
+	e, _ := c.find(req.Dst)
+	return e.node != nil || e.addr.IsLoopback() && req.Task == ""
 }
 
 // published returns the service that publishes the port of a packet, and that port; nil: none does.
@@ -61,6 +62,11 @@ func (c Cluster) published(req *shoalv1.TraceRequest) (*shoalv1.Service, *shoalv
 func (c Cluster) unpublished(p *Path, node string, req *shoalv1.TraceRequest) {
 	s, port := c.published(req)
 	if s == nil {
+		return
+	}
+	if req.Dst == "::1" {
+		p.Verdict = fmt.Sprintf("refused at %s: service %s publishes port %d, but Linux can't forward connections to ::1", node, s.Spec.Name, port.Published)
+		p.Hint = "connect to 127.0.0.1"
 		return
 	}
 	if c.fault(p, node, s, port) || port.Mode == spec.PortIngress {

@@ -512,7 +512,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 				if f := findings.Of(t); findings.Partial(f) && p.Warning == "" {
 					p.Warning, p.Hint = p.To+" "+f.Message, f.Hint
 				}
-			} else if s, port := c.published(req); s != nil && dst.node != nil {
+			} else if s, port := c.published(req); s != nil && c.toNode(req) {
 				c.fault(&p, node, s, port) // another program has the port
 			} else if dst.svc != nil {
 				p.Verdict = fmt.Sprintf("reaches the virtual IP of %s, which %s answers itself", dst.label, node)

@@ -377,6 +377,22 @@ func (s *State) NodeByID(id string) (spec.Node, bool) {
 	return n.Node, true
 }
 
+// TaskByID finds a task by its whole ID.
+func (s *State) TaskByID(id string) (spec.Task, bool) {
+	if t := s.tasks[id]; t != nil {
+		return t.Task, true
+	}
+	return spec.Task{}, false
+}
+
+// ServiceByID finds a service by its whole ID.
+func (s *State) ServiceByID(id string) (spec.Service, bool) {
+	if v := s.services[id]; v != nil && !v.removed {
+		return v.Service, true
+	}
+	return spec.Service{}, false
+}
+
 // HasNodes tells whether there is any node.
 func (s *State) HasNodes() bool { return len(s.nodes) > 0 }
 
