@@ -239,8 +239,8 @@ func TestCausesInTurn(t *testing.T) {
 			from: "cli", to: "ill:80", service: "ill", cause: "exit status 3: no database", doctorOn: manager},
 		fault{name: "a rule refuses", breaks: service("guarded", "--network app --allow-from srv -- WHOAMI"), mends: remove("guarded"),
 			from: "cli", to: "guarded:80", cause: "-", trace: `accepts connections only from service=srv \(--allow-from\)`},
-		fault{name: "different networks", breaks: service("apart", "--network back -- WHOAMI"), mends: remove("apart"),
-			from: "cli", to: "apart:80", cause: "-", trace: "share no network"},
+		fault{name: "different networks", breaks: []string{"node1 shoal run -d --name apart --node node2 --network back --ip 10.0.2.50 -- WHOAMI"}, mends: []string{"node1 shoal rm -f apart"},
+			from: "cli", to: "10.0.2.50:80", cause: "-", trace: "address of apart, on a network that the source isn't on"},
 	)
 
 	if err := b.Kill(t.Context(), "node2"); err != nil {

@@ -127,3 +127,14 @@ func (c Cluster) whyNone(s *shoalv1.Service, tasks []*shoalv1.Task) (why, hint s
 	}
 	return "none of its tasks accepts connections (" + strings.Join(out, ", ") + ")" + note, hint
 }
+
+// astray fails a path that leaves the cluster for the address of a task or service.
+func (c Cluster) astray(p *Path, node, addr string) {
+	to := c.party(addr)
+	if to.outside {
+		return
+	}
+	p.Reaches, p.To = false, to.label
+	p.Verdict = fmt.Sprintf("lost: %s is an address of %s, on a network that the source isn't on, so %s sends the packet out of the cluster", addr, to.label, node)
+	p.Hint = "put both on one network, or publish a port"
+}

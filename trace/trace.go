@@ -545,6 +545,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			p.To = to
 			if p.Reaches = resp.Tunnel == nil; p.Reaches {
 				p.Verdict = fmt.Sprintf("leaves %s for %s, which is outside of the cluster", node, to)
+				c.astray(&p, node, to)
 			} else {
 				p.Verdict = fmt.Sprintf("dropped: %s sends to %s by VXLAN, which is the address of no node", node, to)
 			}
