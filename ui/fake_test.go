@@ -122,6 +122,8 @@ func (f *fake) ListTasks(_ context.Context, req *connect.Request[shoalv1.ListTas
 		all := slices.Clone(f.tasks)
 		if s := req.Msg.Service; s != "" {
 			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return t.Service != s })
+		} else if refs := req.Msg.Refs; len(refs) > 0 {
+			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return !slices.Contains(refs, t.Id) })
 		} else {
 			f.lists++
 		}
