@@ -230,9 +230,10 @@ func (f *feed) readNetworks(ctx context.Context) error {
 // putNetworks puts the networks on the board, with the faults between their nodes.
 func (f *feed) putNetworks() {
 	found, _ := f.doctor.findings()
+	broken := brokenPaths(f.nodes, found)
 	for _, n := range f.networks {
 		row := toNetwork(n)
-		row.Fault = f.spans.fault(n, f.nodes, found)
+		row.Fault = f.spans.fault(n, broken)
 		f.put(key{kindNetwork, n.Id}, row)
 	}
 }

@@ -83,32 +83,52 @@ func (s span) carries(a, b string) bool {
 	return s.nodes[a] && s.nodes[b] || s.published && (s.nodes[a] || s.nodes[b])
 }
 
-// fault returns what is wrong between the nodes of a network; "" if nothing is known. found are doctor's findings.
-func (all spans) fault(n *shoalv1.Network, nodes []*shoalv1.NodeInfo, found []finding) string {
-	s := all[n.Id]
+// brokenPath is a fault between two nodes, by their names.
+type brokenPath struct {
+	a, b             string
+	what             string
+	plain, encrypted bool // the networks that it concerns
+}
+
+var portRange = regexp.MustCompile(`\d-\d+/udp`)
+
+// brokenPaths lists the faults between nodes, the worst first. found are doctor's findings.
+func brokenPaths(nodes []*shoalv1.NodeInfo, found []finding) []brokenPath {
 	// The probes pass WireGuard only if all networks do. Then the hint names its range of ports.
-	probed := !n.Encrypted || slices.ContainsFunc(found, func(f finding) bool { return f.Name == "paths" && portRange.MatchString(f.Hint) })
-	for _, node := range nodes {
-		if i := slices.IndexFunc(node.Unreached, func(other string) bool { return s.carries(node.Name, other) }); i >= 0 && probed {
-			return "Blocked between " + node.Name + " and " + node.Unreached[i]
+	allEncrypted := slices.ContainsFunc(found, func(f finding) bool { return f.Name == "paths" && portRange.MatchString(f.Hint) })
+	var out []brokenPath
+	isNode := map[string]bool{}
+	for _, n := range nodes {
+		isNode[n.Name] = true
+		for _, other := range n.Unreached {
+			out = append(out, brokenPath{n.Name, other, "Blocked", true, allEncrypted})
 		}
 	}
-	for _, f := range found {
-		if f.Status != levelError || f.Name != "mtu" && (f.Name != "encryption" || !n.Encrypted) {
-			continue
-		}
-		for _, other := range strings.Fields(strings.ReplaceAll(f.Message, ",", " ")) {
-			known := slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.Name == other })
-			if other == f.node || !known || !s.carries(f.node, other) {
+	for _, check := range []struct {
+		name, what string
+		plain      bool
+	}{{"encryption", "Blocked", false}, {"mtu", "Long packets are lost", true}} {
+		for _, f := range found {
+			if f.Name != check.name || f.Status != levelError {
 				continue
 			}
-			if f.Name == "mtu" {
-				return "Long packets are lost between " + f.node + " and " + other
+			for word := range strings.FieldsSeq(strings.ReplaceAll(f.Message, ",", " ")) {
+				if isNode[word] && word != f.node {
+					out = append(out, brokenPath{f.node, word, check.what, check.plain, true})
+				}
 			}
-			return "Blocked between " + f.node + " and " + other
+		}
+	}
+	return out
+}
+
+// fault returns the first of some faults that concerns a network; "" if none does.
+func (all spans) fault(n *shoalv1.Network, broken []brokenPath) string {
+	s := all[n.Id]
+	for _, p := range broken {
+		if (n.Encrypted && p.encrypted || !n.Encrypted && p.plain) && s.carries(p.a, p.b) {
+			return p.what + " between " + p.a + " and " + p.b
 		}
 	}
 	return ""
 }
-
-var portRange = regexp.MustCompile(`\d-\d+/udp`)
