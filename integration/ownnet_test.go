@@ -160,7 +160,8 @@ func (s site) openVPN() {
 	s.beyond(bin+"/whoami", "-http", "198.51.100.1:80", "-tcp", "", "-udp", "")
 	script := `iptables-nft -P OUTPUT DROP; iptables-nft -P INPUT DROP
 		iptables-nft -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT; iptables-nft -A INPUT -i lo -j ACCEPT
-		for to in "-o lo" "-o tun0" "-d 172.30.0.254 -p udp --dport 1194" "-d ` + s.vip("web") + `"; do iptables-nft -A OUTPUT $to -j ACCEPT; done
+		for to in "-o lo" "-o tun0" "-d 172.30.0.254 -p udp --dport 1194"; do iptables-nft -A OUTPUT $to -j ACCEPT; done
+		for neighbours in $(ip route show scope link | cut -d" " -f1); do iptables-nft -A OUTPUT -d $neighbours -j ACCEPT; done
 		exec openvpn ` + both + ` /vpn/key --remote 172.30.0.254 --ifconfig 10.200.0.2 10.200.0.1 --redirect-gateway --keepalive 1 60`
 	s.debianTask("vpn", "--network app "+netAdmin+" --device /dev/net/tun -v "+dir+":/vpn", "bash -ec '"+script+"'")
 	s.debianTask("behind", "--network container:vpn", "sleep 10000")
@@ -282,7 +283,8 @@ func (s site) damaged() {
 		{"nonames", "nft flush ruleset", "T web:80", "task nonames has removed the nftables table shoal"},
 		{"mute", "iptables-legacy -A OUTPUT -o eth0 -j DROP", "node2 node1:8107", "a rule in the namespace of task mute drops the answers from TCP 80"},
 		{"closed", "iptables-nft -A INPUT -i eth0 -m conntrack --ctstate NEW -j DROP", "node2 node1:8108", "a rule in the namespace of task closed drops TCP 80"},
-		{"tunnel", "ip link add tun0 up type bridge; ip route replace default dev tun0", "node2 node1:8109", "by tun0, and not back by eth0"},
+		{"routed", "ip route replace default via " + s.task("plain").Attachments[0].Addrs[0], "T 172.30.0.254:8099", "another task can't be one"},
+		{"tunnel", "ip link add tun0 up type bridge; ip route replace default dev tun0", "node2 node1:8110", "by tun0, and not back by eth0"},
 	}
 	var tasks []string
 	for i, c := range cases {
@@ -293,6 +295,7 @@ func (s site) damaged() {
 	}
 	s.stays(false, tasks...)
 	s.stays(true, tasks...)
+	s.getsNothing("routed", internet) // rather than beside the gateway
 	doctor := s.on("node1", "shoal", "doctor")
 	for _, c := range cases {
 		if doctor.code == 0 || !strings.Contains(doctor.out, c.want) {

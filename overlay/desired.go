@@ -236,6 +236,10 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 			for _, p := range n.Subnets {
 				if p.Addr().Is4() == x.Is4() {
 					s.addFirst(Route{Netns: b.Netns, Dst: p, Metric: ethMetric, Via: gw, Dev: eth, Src: x})
+					if b.Owns() {
+						// No packet takes this one. VPN clients look for it, to keep their neighbours out of the kill switch.
+						s.addFirst(Route{Netns: b.Netns, Dst: p, Metric: MetricUnreachable + ethMetric, Dev: eth, Src: x})
+					}
 				}
 			}
 			if !n.Internal && !hasDefault[x.Is6()] {

@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -97,7 +98,7 @@ func (w *walk) receiver(l netlink.Link) netlink.Link {
 }
 
 // leaveOwned has the packet leave the task by a device, which may be the task's own.
-func (w *walk) leaveOwned(l netlink.Link) (*hop, error) {
+func (w *walk) leaveOwned(l netlink.Link, via netip.Addr) (*hop, error) {
 	dst, dev := w.p.Dst().Addr(), l.Attrs().Name
 	links, err := nl.Dump(netlink.LinkList)
 	if err != nil {
@@ -106,6 +107,10 @@ func (w *walk) leaveOwned(l netlink.Link) (*hop, error) {
 	for _, x := range links {
 		if veth, ok := x.(*netlink.Veth); ok && (veth.Index == l.Attrs().Index || veth.MasterIndex == l.Attrs().Index) {
 			if next := w.peer(veth); next != nil && (next.to.VNI != 0 || veth.MasterIndex == 0) {
+				if next.to.VNI != 0 && !isGateway(via) {
+					w.blame("%s sends to %s, but its only gateway is %s, and another task can't be one", w.at.Label, nextHop(via, dst), spec.LinkGateway)
+					return nil, nil
+				}
 				w.step(dev, "to "+next.to.Label, "")
 				return next, nil
 			}
@@ -121,6 +126,16 @@ func (w *walk) leaveOwned(l netlink.Link) (*hop, error) {
 	w.out.Reason = fmt.Sprintf("%s sends it to %s by its own device %s", w.at.Label, dst, dev)
 	w.step(dev, "leaves by a device of the task's own", "")
 	return nil, nil
+}
+
+// isGateway tells whether a network answers for an address on a task's link.
+func isGateway(a netip.Addr) bool { return a == spec.LinkGateway || a.Is6() && a.IsLinkLocalUnicast() }
+
+func nextHop(via, dst netip.Addr) string {
+	if via == dst {
+		return dst.String() + " without a gateway"
+	}
+	return "the gateway " + via.String()
 }
 
 // answers tells whether the task's routes and rules let it answer a packet that it has accepted.
@@ -151,6 +166,8 @@ func (w *walk) answers(rules *nft.Rules) (bool, error) {
 		}
 		if a.OIFIndex != w.p.IIFIndex {
 			w.blame("the routes of %s send its answers to %s by %s, and not back by %s", w.at.Label, client, a.OIF, w.p.IIF)
+		} else if via := cmp.Or(addrOf(rs[0].Gw), client); w.mac != "" && !isGateway(via) {
+			w.blame("%s sends its answers to %s, but its only gateway is %s", w.at.Label, nextHop(via, client), spec.LinkGateway)
 		}
 		return w.out.End == "", nil
 	}

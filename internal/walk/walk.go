@@ -597,7 +597,7 @@ func (w *walk) send(r *route) (*hop, error) {
 		}
 	}
 	if w.owned() {
-		return w.leaveOwned(l)
+		return w.leaveOwned(l, r.via)
 	}
 	if w.isDown(l) {
 		return nil, nil
