@@ -19,11 +19,11 @@ func lookAtListeners(m *member) map[string]*findings.Finding {
 	if !ok || !a.known() {
 		return nil
 	}
-	return m.listeners.Look(reader, findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}, m.tasks.listening(), time.Now())
+	return m.listeners.Look(reader, findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}, m.tasks.listening(cutOff(m.ctx, m.cfg.Tracer, m.data.View())), time.Now())
 }
 
-// listening returns the tasks whose programs may be expected to listen.
-func (m *tasks) listening() []findings.Task {
+// listening returns the tasks whose programs may be expected to listen. damage is for those that own their network.
+func (m *tasks) listening(damage func(task string) *findings.Finding) []findings.Task {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make([]findings.Task, 0, len(m.runners))
@@ -33,6 +33,9 @@ func (m *tasks) listening() []findings.Task {
 			continue
 		}
 		x := findings.Task{ID: t.ID, Netns: r.sandbox.Netns, Service: t.Service, Status: r.status, Attachments: r.attachments(), Ports: t.Ports}
+		if r.sandbox.Owns() {
+			x.Damage = damage
+		}
 		for _, a := range x.Attachments {
 			if a.Service != "" {
 				x.Service = a.Service
@@ -46,7 +49,8 @@ func (m *tasks) listening() []findings.Task {
 }
 
 // reportedFindings lists what the nodes have told the managers about their tasks, once for all nodes that
-// say the same. tasks is empty on a worker. Other checks have what the node named self can't set up.
+// say the same. tasks is empty on a worker. Other checks have what the node named self can't set up,
+// and what its tasks have broken.
 func reportedFindings(self string, nodes []*shoalv1.NodeInfo, tasks []*shoalv1.Task) []finding {
 	type fact struct{ subject, message, hint string }
 	var facts []fact
@@ -60,7 +64,7 @@ func reportedFindings(self string, nodes []*shoalv1.NodeInfo, tasks []*shoalv1.T
 	for _, n := range nodes {
 		names[n.Id] = n.Name
 		for _, f := range n.Findings {
-			if f.Kind != findings.Setup || n.Name != self {
+			if f.Kind != findings.Setup && f.Kind != findings.Own || n.Name != self {
 				add(n.Name, fact{f.Subject, f.Message, f.Hint})
 			}
 		}

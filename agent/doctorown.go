@@ -3,30 +3,52 @@ package agent
 import (
 	"context"
 	"net/netip"
+	"slices"
+	"sync"
 
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
 
 // ownFindings says what tasks have done to the network namespaces that they own. client is an
-// address from which their published ports are tried.
-func ownFindings(ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr) (out []finding) {
+// address from which their published ports are tried. Without all, it leaves out the damage that the
+// node reports as findings of tasks.
+func ownFindings(ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr, all bool) (out []finding) {
 	examiner, ok := tracer.(trace.Examiner)
 	if !ok {
 		return nil
 	}
-	damages, err := examiner.Examine(ctx, n, client)
+	damages, err := examiner.Examine(ctx, n, client, trace.Restricted)
 	if err != nil {
 		return []finding{{status: "warn", message: "can't examine the tasks that own their network: " + err.Error()}}
 	}
 	for _, d := range damages {
-		switch d.Harm {
-		case trace.Unreachable:
-			out = append(out, finding{status: "error", message: d.Text, hint: d.Hint})
-		case trace.Impaired:
-			out = append(out, finding{status: "warn", message: d.Text, hint: d.Hint})
-		default:
-			out = append(out, finding{status: "ok", message: d.Text})
+		switch text := d.Task.Label + " " + d.Text; {
+		case d.Harm == trace.Restricted:
+			out = append(out, finding{status: "ok", message: text})
+		case d.Harm == trace.Impaired:
+			out = append(out, finding{status: "warn", message: text, hint: d.Hint})
+		case all:
+			out = append(out, finding{status: "error", message: text, hint: d.Hint})
 		}
 	}
 	return out
+}
+
+// cutOff returns a function that finds out whether a task has made itself unreachable.
+func cutOff(ctx context.Context, tracer trace.Walker, v *spec.View) func(task string) *findings.Finding {
+	examiner, ok := tracer.(trace.Examiner)
+	wires := sync.OnceValue(func() []trace.Wire { return places(v).Wires })
+	return func(task string) *findings.Finding {
+		if !ok || v == nil {
+			return nil
+		}
+		n := trace.Node{Wires: slices.DeleteFunc(slices.Clone(wires()), func(w trace.Wire) bool { return w.Task.Task != task })}
+		damages, _ := examiner.Examine(ctx, n, v.Underlay.Addr, trace.Unreachable) // doctor shows the error
+		if len(damages) == 0 {
+			return nil
+		}
+		return &findings.Finding{Kind: findings.Own, Message: damages[0].Text, Hint: damages[0].Hint}
+	}
 }

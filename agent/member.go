@@ -37,6 +37,7 @@ import (
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
 )
 
 // Timers of a member.
@@ -277,6 +278,7 @@ func (m *member) start() error {
 	m.tasks = &tasks{rt: m.cfg.Runtime, dns: m.dns, instance: m.cfg.Instance, hostAddr: m.ident.dataPath(), search: m.cfg.SearchDomains,
 		log: m.log, plumbing: m, poll: m.cfg.Poll, runners: map[string]*runner{}, docker: m.cfg.Docker, dockerSocket: m.cfg.DockerSocket, dockerGroup: m.cfg.SocketGroup}
 	m.tasks.count, m.tasks.owners = m.countTask, ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks"))
+	m.tasks.examiner, _ = m.cfg.Tracer.(trace.Examiner)
 	m.startRequests()
 	m.tasks.begin(m.ctx)
 

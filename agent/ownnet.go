@@ -85,6 +85,14 @@ func (r *runner) takeShared(ctx context.Context, t spec.Task) error {
 	return r.whileWanted(ctx, wireSlowly, other.yield)
 }
 
+// forwarding reports whether a task takes connections without a listener, by rules of its own.
+func (r *runner) forwarding(t spec.Task) bool {
+	r.mu.Lock()
+	netns := r.ns
+	r.mu.Unlock()
+	return r.examiner != nil && t.Spec.NetAdmin() && r.examiner.Forwards(netns)
+}
+
 // withoutIPv6 returns attachments without the IPv6 addresses of the devices on which the task's sysctls
 // switch IPv6 off. The addresses stay reserved, but nothing has or announces them.
 func withoutIPv6(t spec.TaskSpec, as []spec.Attachment) []spec.Attachment {

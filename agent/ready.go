@@ -68,7 +68,7 @@ func (r *runner) firstFitness(ctx context.Context, t spec.Task, netns, running b
 			f.heard = t.Status.Listened
 			up, err := r.rt.Listening(ctx, r.id, false)
 			switch {
-			case err != nil || up.Serves > 0 || !f.heard && len(up.Maybe) > 0:
+			case err != nil || up.Serves > 0 || !f.heard && (len(up.Maybe) > 0 || r.forwarding(t)):
 				f.quiet = false
 			case f.heard: // it may have connections
 				f.quiet, f.deaf = false, notListening
@@ -233,7 +233,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		}
 		now := time.Now()
 		idle := now.Sub(run) >= readyTimeout
-		maybe := ports.look(up.Maybe, now)
+		maybe := ports.look(up.Maybe, now) || idle && !heard && up.Serves == 0 && r.forwarding(t)
 		// All tasks look at the same moment, so that an idle agent wakes up once.
 		every := cmp.Or(r.poll, listenInterval)
 		wait := every - now.Sub(r.began)%every

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
 )
 
 const dnsPort = 53 // RFC 1035 section 4.2
@@ -87,6 +88,7 @@ type tasks struct {
 	count    func(spec.Task, time.Time) // reads a task's counters before its namespace is removed; may be nil
 	poll     time.Duration              // see Config.Poll
 	owners   ownnet.Records
+	examiner trace.Examiner // may be nil
 
 	docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
 	dockerSocket string       // of the agent; empty: it has none

@@ -45,10 +45,10 @@ func (s site) getsNothing(task, url string) {
 	}
 }
 
-// netState is all that a task can set in its namespace, without what counts or expires.
+// netState is all that a task can set in its namespace, without what the kernel changes in its own time.
 func (s site) netState(task string) string {
 	s.Helper()
-	return s.sh(task, `ip -o link | cut -d' ' -f2,4-5,16-; ip -br -4 addr; ip route show table all; ip rule; ip neigh show nud permanent
+	return s.sh(task, `ip -o link | cut -d' ' -f2,4-5,16-; ip -br -4 addr; ip -4 route show table all | sed "s/ linkdown//"; ip rule; ip neigh show nud permanent
 		tc qdisc; nft -s list ruleset 2>/dev/null`)
 }
 
@@ -126,7 +126,7 @@ func TestOwnNetwork(t *testing.T) {
 		name string
 		run  func(site)
 	}{{"openvpn", site.openVPN}, {"wireguard", site.wireGuard}, {"docker", site.dockerInside}, {"redirect", site.redirected},
-		{"damage", site.damaged}, {"isolation", site.privilegedIsIsolated}, {"no IPv6", site.withoutIPv6}} {
+		{"damage", site.damaged}, {"replica", site.ownReplica}, {"isolation", site.privilegedIsIsolated}, {"no IPv6", site.withoutIPv6}} {
 		t.Run(c.name, func(t *testing.T) { c.run(site{t, s.Lab}) })
 	}
 }
@@ -322,6 +322,23 @@ func (s site) damaged() {
 	// Or be restarted.
 	s.ok("node1", "shoal restart -t 0 deleted")
 	s.gets("plain", "http://deleted/", "host")
+}
+
+// ownReplica: a replica that only forwards gets connections, and svc ps says when it has cut itself off.
+func (s site) ownReplica() {
+	script := "iptables-legacy -t nat -A PREROUTING -p tcp --dport 80 -j DNAT --to 172.30.0.254:8099; iptables-legacy -t nat -A POSTROUTING -o eth0 -j MASQUERADE; exec sleep 10000"
+	s.ok("node1", "shoal svc create --name relay --constraint node.name==node1 --network app %s --sysctl net.ipv4.ip_forward=1 --stop-grace-period 1ms %s debian:1 sh -ec '%s'", netAdmin, withUsr, script)
+	s.Cleanup(func() { s.on("node1", "shoal", "svc", "rm", "relay") })
+	s.gets("plain", "http://relay/", "172.30.0.1")
+	s.sh(s.running("relay")[0].Name, "ip link set eth0 down")
+	s.eventually(time.Minute, func() error {
+		for _, c := range [][2]string{{"node1", "shoal svc ps relay"}, {"node2", "shoal doctor"}} {
+			if r := s.on(c[0], words(c[1])...); !strings.Contains(r.out, "device eth0 of task relay.1 is down") {
+				return fmt.Errorf("%s on %s:\n%s", c[1], c[0], r.out)
+			}
+		}
+		return nil
+	})
 }
 
 // privilegedIsIsolated: a task removes all that Shoal has put into its namespace, and adds what it likes.

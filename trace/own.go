@@ -21,7 +21,7 @@ type Wire struct {
 // Damage is what a task has done to its own network.
 type Damage struct {
 	Task Place
-	Text string // what doesn't work, and why
+	Text string // what doesn't work, and why; without the task as its subject
 	Hint string
 	Harm Harm
 }
@@ -36,8 +36,11 @@ const (
 	Unreachable             // its name leads to nothing
 )
 
-// Examiner is a Walker that looks for damage to the Wires of a node. client is an address from which
-// published ports are used.
+// Examiner is a Walker that looks into the namespaces that tasks own.
 type Examiner interface {
-	Examine(ctx context.Context, n Node, client netip.Addr) ([]Damage, error)
+	// Examine looks for damage of at least some harm to the Wires of a node. client is an address from
+	// which published ports are used.
+	Examine(ctx context.Context, n Node, client netip.Addr, least Harm) ([]Damage, error)
+	// Forwards reports whether a namespace's rules give incoming connections another destination.
+	Forwards(netns string) bool
 }

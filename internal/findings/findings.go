@@ -19,6 +19,7 @@ const (
 	Address  = "address"  // it listens on some of the task's addresses only
 	Family   = "family"   // it listens on one IP version of two
 	Setup    = "setup"    // a node can't do all that a service or task needs
+	Own      = "own"      // a task that owns its network namespace has cut itself off
 	Path     = "path"     // packets between two nodes are lost
 	MTU      = "mtu"      // long packets between two nodes are lost
 )

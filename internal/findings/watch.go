@@ -19,6 +19,8 @@ type Task struct {
 	Status      spec.TaskStatus
 	Attachments []spec.Attachment // with the addresses that it has
 	Ports       []spec.Port       // its own published ones
+	// Damage finds out, by the ID, whether the task has cut itself off; nil: it can't do that.
+	Damage func(id string) *Finding
 }
 
 // Assigned is what the managers have told a node.
@@ -120,7 +122,10 @@ func (w *Watch) look(r Reader, t *Task, now time.Time) {
 	x := w.tasks[t.ID]
 	var f *Finding
 	var grace time.Duration
-	if p := w.program(t); len(p.ports)+len(p.named) > 0 {
+	if t.Damage != nil {
+		f = t.Damage(t.ID)
+	}
+	if p := w.program(t); f == nil && len(p.ports)+len(p.named) > 0 {
 		if socks, err := r.Sockets(t.Netns); err == nil { // else it is just ending
 			if f, grace = p.examine(socks); f.GetTarget() != "" && r.Redirects(t.Netns) {
 				p.redirects = true

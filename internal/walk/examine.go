@@ -28,23 +28,33 @@ var (
 
 // Examine implements trace.Examiner. It walks packets into and out of each task, so it finds
 // what a trace would find.
-func (Walker) Examine(ctx context.Context, n trace.Node, client netip.Addr) ([]trace.Damage, error) {
+func (Walker) Examine(ctx context.Context, n trace.Node, client netip.Addr, least trace.Harm) ([]trace.Damage, error) {
 	var out []trace.Damage
 	rules := map[string]any{}
 	for _, wire := range n.Wires {
 		rules[wire.Network.Netns] = &nft.Rules{} // those are Shoal's
 		e := examination{ctx: ctx, wire: wire, node: trace.Node{Places: []trace.Place{wire.Task, wire.Network}, Wires: n.Wires, Rules: rules}}
-		d := e.run(client)
+		d := e.run(client, least)
 		if e.err != nil && !errors.Is(e.err, fs.ErrNotExist) { // the task has just ended
 			return nil, fmt.Errorf("%s: %w", wire.Task.Label, e.err)
 		}
 		for _, x := range d {
-			if e.err == nil && !slices.Contains(out, x) {
+			if e.err == nil && x.Harm >= least && !slices.Contains(out, x) {
 				out = append(out, x)
 			}
 		}
 	}
 	return out, nil
+}
+
+// Forwards implements trace.Examiner.
+func (Walker) Forwards(netns string) (does bool) {
+	_ = nl.Do(netns, func() error { // a namespace that is gone forwards nothing
+		rules, err := nft.ReadRules()
+		does = err == nil && rules.Forwards()
+		return nil
+	})
+	return does
 }
 
 // examination is that of one wire.
@@ -55,11 +65,11 @@ type examination struct {
 	err  error // the first one
 }
 
-func (e *examination) run(client netip.Addr) (out []trace.Damage) {
+func (e *examination) run(client netip.Addr, least trace.Harm) (out []trace.Damage) {
 	x := e.wire
 	found := func(harm trace.Harm, why, format string, args ...any) bool {
 		if why != "" {
-			out = append(out, trace.Damage{Task: x.Task, Text: x.Task.Label + " " + fmt.Sprintf(format, args...) + ": " + why, Hint: ownHint, Harm: harm})
+			out = append(out, trace.Damage{Task: x.Task, Text: fmt.Sprintf(format, args...) + ": " + why, Hint: ownHint, Harm: harm})
 		}
 		return why != ""
 	}
@@ -70,7 +80,7 @@ func (e *examination) run(client netip.Addr) (out []trace.Damage) {
 	if found(trace.Unreachable, bare.in(x.Gateway, "tcp", 0), "can't be reached at %s on %s", x.Addr, x.Network.Label) {
 		return out
 	}
-	if x.Replica && found(trace.Unreachable, e.closed(), "takes no connections from %s", x.Network.Label) {
+	if x.Replica && found(trace.Unreachable, e.closed(), "takes no connections from %s", x.Network.Label) || least == trace.Unreachable {
 		return out
 	}
 	for _, p := range x.Ports {

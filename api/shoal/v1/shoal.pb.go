@@ -2471,7 +2471,7 @@ func (x *Service) GetRevision() uint64 {
 // Finding is a cause of failing connections that a node has found.
 type Finding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // loopback, port, no-port, address, family, setup, path or mtu
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // loopback, port, no-port, address, family, setup, own, path or mtu
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	Hint          string                 `protobuf:"bytes,3,opt,name=hint,proto3" json:"hint,omitempty"`       // what to do
 	Target        string                 `protobuf:"bytes,4,opt,name=target,proto3" json:"target,omitempty"`   // the task's port that a published one leads to, like 80/tcp; empty: none
