@@ -144,6 +144,6 @@ func ParsePublishes(in []string, mode string) ([]spec.Port, error) {
 		}
 		out = append(out, ps...)
 	}
-	out, _ = spec.DistinctPorts(out) // its error speaks of addresses, which most flags don't have
+	out, _ = spec.DistinctPorts(out) // its error is about addresses, which most flags don't have
 	return out, spec.ValidatePorts(out)
 }

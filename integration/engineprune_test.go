@@ -76,6 +76,21 @@ func TestDockerPrune(t *testing.T) {
 	}
 }
 
+// TestDockerPruneBetweenRestarts: a container that waits for its restart has no endpoint either.
+func TestDockerPruneBetweenRestarts(t *testing.T) {
+	long(t)
+	s, d := withEngine(t)
+	d.must("run -d --name loop --restart always --network app tools /load -n 1 http://web/")
+	s.eventually(slow(time.Minute), func() error {
+		_, err := d.run("", "docker", "network", "rm", "app")
+		return err
+	})
+	id := d.must("network inspect --format {{.Id}} app")
+	s.eventually(slow(2*time.Minute), func() error {
+		return contains(d.must("inspect --format {{.NetworkSettings.Networks.app.NetworkID}} loop"), id)
+	})
+}
+
 // TestDockerPorts: a range gives each container a free port, and a port for 0.0.0.0 and :: is one port.
 func TestDockerPorts(t *testing.T) {
 	long(t)
