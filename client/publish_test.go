@@ -60,6 +60,9 @@ func TestParsePublish(t *testing.T) {
 	if _, err := ParsePublish("8000-8002:80", spec.PortHost); err == nil || !strings.Contains(err.Error(), "range of 3 ports") {
 		t.Error(err)
 	}
+	if ports, err := ParsePublishes([]string{"0.0.0.0:8080:80", "[::]:8080:80"}, spec.PortIngress); err != nil || len(ports) != 1 {
+		t.Errorf("a port for both families: %v, %v", ports, err)
+	}
 	if _, err := ParsePublishes([]string{"8080:80", "8079-8081:90-92"}, spec.PortIngress); err == nil || !strings.Contains(err.Error(), "8080/tcp is published twice") {
 		t.Error(err)
 	}
