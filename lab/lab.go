@@ -444,7 +444,8 @@ func (l *Lab) startAgent(n *Node) error {
 func (l *Lab) awaitAgent(ctx context.Context, n *Node) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for {
+	// The pause grows, because on an emulated machine each look takes CPU time from the agent.
+	for start := time.Now(); ; {
 		c, err := net.Dial("unix", n.Socket)
 		if err == nil {
 			return c.Close()
@@ -455,7 +456,7 @@ func (l *Lab) awaitAgent(ctx context.Context, n *Node) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s: the agent does not answer: %w: see %s", n.Name, err, filepath.Join(n.Dir, "agent.log"))
-		case <-time.After(5 * time.Millisecond):
+		case <-time.After(5*time.Millisecond + time.Since(start)/20):
 		}
 	}
 }
