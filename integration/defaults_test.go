@@ -37,6 +37,10 @@ func TestDefaults(t *testing.T) {
 		t.Skip("needs a guest with virtio-net cards: runs in make test-kernels")
 	}
 	u := usual{site: own(t, "usual", lab.Options{Nodes: 2, IP: lab.Dual}), replicas: map[string]task{}}
+	// The default qdisc, fq_codel, takes fragments for another flow, so whole datagrams overtake them.
+	for _, n := range u.Nodes() {
+		u.ok(n.Name, "sh -ec 'tc qdisc replace dev eth0 root pfifo; tc -n %s qdisc replace dev %s root pfifo'", u.outsideNetns(), n.Name)
+	}
 	u.ok("node1", "shoal net create --subnet 10.7.0.0/24 --subnet fd00:7::/64 app")
 	u.whoami("web", 2, "--network app -p 7001:7000 -p 7001:7000/udp -p published=7002,target=7000,nat=true -p published=7002,target=7000,protocol=udp,nat=true -p 9000:9000 -p 9000:9000/udp")
 	u.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")
@@ -62,11 +66,14 @@ func TestDefaults(t *testing.T) {
 		{"parts", usual.parts}, {"ways", usual.ways}, {"batches", usual.batches}, {"counters", usual.counters},
 		{"rules", usual.rules}, {"replica_ends", usual.replicaEnds}, {"node_dies", usual.nodeDies},
 	} {
-		t.Run(step.name, func(t *testing.T) {
+		ok := t.Run(step.name, func(t *testing.T) {
 			u := u
 			u.T = t
 			step.run(u)
 		})
+		if !ok {
+			return // the logs that follow should show this failure
+		}
 	}
 }
 

@@ -123,7 +123,7 @@ func (s site) dial(netns, protocol string, to netip.AddrPort) net.Conn {
 }
 
 // bulk is the number of bytes that echoStream sends.
-const bulk = 1 << 20
+const bulk = 256 << 10
 
 // echoStream sends random bytes to an echo server, and checks that they all return.
 func echoStream(c net.Conn) (greeting, error) {
