@@ -282,9 +282,9 @@ func (u usual) counters() {
 // rules: the ways stay open in a network with rules of services, which has no fast path but the sockets.
 func (u usual) rules() {
 	long(u.T)
-	u.ok("node1", "shoal svc update --allow-from-add app --allow-from-add %s --allow-from-add %s web", lab.Underlay, lab.Underlay6)
+	u.ok("node1", "shoal svc update --allow-from-add app --allow-from-add 0.0.0.0/0 --allow-from-add ::/0 web")
 	u.ways()
-	u.ok("node1", "shoal svc update --allow-from-rm app --allow-from-rm %s --allow-from-rm %s web", lab.Underlay, lab.Underlay6)
+	u.ok("node1", "shoal svc update --allow-from-rm app --allow-from-rm 0.0.0.0/0 --allow-from-rm ::/0 web")
 	u.ok("node1", "shoal svc update --allow-from-rm none web")
 }
 
