@@ -29,7 +29,7 @@ func TestFastPathChangesOnlySpeed(t *testing.T) {
 	if inVM {
 		long(t)
 	}
-	if err := tc.Probe(); err != nil {
+	if err := tc.Probe(); err != nil && !inVM { // a guest has it, once an agent has loaded conntrack
 		t.Skipf("the kernel has no fast path: %v", err)
 	}
 	t.Parallel()
