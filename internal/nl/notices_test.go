@@ -62,8 +62,9 @@ func TestNotices(t *testing.T) {
 		}
 	}
 	nft := func(s string) string { return "ip netns exec NS nft '" + s + "'" }
-	// Without an address of the link's own, which comes when the kernel gets round to it.
-	run("ip -n NS link add d0 type bridge && ip -n NS link set d0 addrgenmode none up && ip -n NS link set lo up")
+	// Without IPv6: the kernel tells of its addresses, also of ::1, when it gets round to it.
+	run("ip netns exec NS sysctl -qw net.ipv6.conf.all.disable_ipv6=1")
+	run("ip -n NS link add d0 type bridge && ip -n NS link set d0 up && ip -n NS link set lo up")
 	run(nft("table inet shoal-t { set a { type ipv4_addr; }; set b { type ipv4_addr; }; chain c { }; chain d { }; }"))
 	run(nft("table inet other { chain c { }; }"))
 	if at(ns).Since(Stamp{}) != AllKinds || !at(ns).Table(Stamp{}) {
