@@ -170,6 +170,9 @@ func (s site) damage(r *rand.Rand, data, other, task string) (undo func() error,
 		if slices.Contains(names, name) || name == "copy" && slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, "node.") }) || strings.HasPrefix(name, "node.") && slices.Contains(names, "copy") {
 			continue
 		}
+		if _, err := os.Lstat(p); err != nil {
+			continue // its directory was damaged just now
+		}
 		names = append(names, name)
 		peer, _ := filepath.Rel(data, p)
 		how, err := chaos.Damage(p, filepath.Join(other, peer), r)
