@@ -123,11 +123,12 @@ func microservice(s site, args ...string) {
 			if got := get(n, "localhost:8080/"); !strings.HasPrefix(got, "frontend ") {
 				return errf("%s: %s", n, got)
 			}
+			// A replica counts as running after 3 s, even if Python is still starting.
+			if got := get(n, "localhost:8080/api/"); !strings.Contains(got, `"visits"`) {
+				return errf("%s: %s", n, got)
+			}
 			return nil
 		})
-		if got := get(n, "localhost:8080/api/"); !strings.Contains(got, `"visits"`) {
-			t.Errorf("%s: %s", n, got)
-		}
 	}
 	if got := s.ok("node1", "shoal run --rm --network frontend -- curl -s -m 4 http://nginx/"); !strings.HasPrefix(got, "frontend ") {
 		t.Error(got)
