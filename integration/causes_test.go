@@ -186,6 +186,7 @@ func TestCauses(t *testing.T) {
 	for _, f := range faults {
 		b.agree(f)
 	}
+	b.run("node1 shoal svc update --force wrongport") // it waits for a finding, beside an old task without one
 	if r := b.on("node1", "shoal", "svc", "update", "--publish-rm", "8000", "--publish-add", "8092:80", "wrongport"); strings.Contains(r.err, "warning") || r.code != 0 {
 		t.Errorf("the right port: %+v", r)
 	}

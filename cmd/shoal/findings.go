@@ -33,7 +33,7 @@ func (c *cli) warnOfFindings(ctx context.Context, services ...*shoalv1.Service) 
 		if err != nil {
 			break // 'svc ps' has the findings, too
 		}
-		tasks = slices.DeleteFunc(now.Tasks, func(t *shoalv1.Task) bool {
+		tasks = slices.DeleteFunc(slices.Clone(now.Tasks), func(t *shoalv1.Task) bool {
 			return t.Finding == nil || t.Finding.Early && t.Finding.Kind == findings.NoPort
 		})
 		early = slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool { return t.Finding.Early })
