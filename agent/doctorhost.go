@@ -131,15 +131,26 @@ func (m *member) tracedFindings(ctx context.Context) []finding {
 	return out
 }
 
-// nodeAddrs returns the addresses by which the nodes reach each other.
+// nodeAddrs returns the addresses by which the nodes reach each other, sorted. The View's peers aren't
+// enough: a new node has none yet, and in a large cluster they are only some of the nodes.
 func (m *member) nodeAddrs() []netip.Addr {
-	out := []netip.Addr{m.ident.dataPath()}
-	if v := m.data.View(); v != nil {
-		for _, p := range v.Peers {
-			out = append(out, p.Addr)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := []netip.Addr{m.ident.Addr, m.ident.DataPathAddr}
+	for _, manager := range m.ident.Managers {
+		if at, err := netip.ParseAddrPort(manager); err == nil {
+			out = append(out, at.Addr())
 		}
 	}
-	return out
+	if m.assigned != nil {
+		for i := range m.assigned.Nodes {
+			out = append(out, m.assigned.Nodes[i].Addr, m.assigned.Nodes[i].DataPathAddr)
+		}
+	}
+	// A firewall's command takes one IP version, and a node may have joined by a manager's other address.
+	out = slices.DeleteFunc(out, func(a netip.Addr) bool { return !a.IsValid() || a.Is4() != m.ident.Addr.Is4() })
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out)
 }
 
 // subnetFindings reports networks whose subnets overlap routes of the host. nodes are the nodes'
