@@ -134,7 +134,7 @@ func TestOwnNetwork(t *testing.T) {
 // debianTask runs a container with this machine's programs on node1, until the test ends.
 func (s site) debianTask(name, flags, command string) {
 	s.Helper()
-	s.ok("node1", "shoal run -d --name %s %s %s debian:1 %s", name, flags, withUsr, command)
+	s.ok("node1", "shoal run -d --stop-timeout 0 --name %s %s %s debian:1 %s", name, flags, withUsr, command)
 	s.Cleanup(func() {
 		if s.Failed() {
 			r := s.on("node1", "shoal", "logs", "--tail", "20", name)
