@@ -74,6 +74,8 @@ var hostSettings = []hostSetting{
 		endCount("netdev"), countedBytes, hostConns * hostBytes, "doesn't send, because chain c of table site"},
 	{"rate limit", countRule("inet", "input", "udp dport 4789 limit rate 2000 mbytes/second", "accept"),
 		endCount("inet"), countedBytes, hostConns * hostBytes, "doesn't receive, because chain c of table site"},
+	{"rate limit of iptables-legacy", "iptables-legacy -A INPUT -p udp --dport 4789 -m limit --limit 10000/second --limit-burst 10000 -j ACCEPT",
+		"iptables-legacy -F", `iptables-legacy -xvnL INPUT | awk '/limit/ { print $2 }'`, hostConns * hostBytes, "doesn't receive, because chain INPUT of table filter"},
 	{"quota", countRule("ip", "output", "ip daddr 172.30.0.2 quota until 1000 mbytes", "accept"),
 		endCount("ip"), countedBytes, hostConns * hostBytes, "doesn't send, because chain c of table site"},
 	// Bits 312 to 319 have the inner protocol, and bit 510 is the inner SYN.

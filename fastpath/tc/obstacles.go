@@ -139,7 +139,10 @@ func otherPrograms(u underlay) (obstacles, error) {
 	return obstacles{}, nil
 }
 
-// hostRules is what was last found in the host's nftables.
+// legacyPeriod is the least time between two readings of tables that may not have changed.
+const legacyPeriod = 500 * time.Millisecond
+
+// hostRules is what was last found in the host's rules.
 type hostRules struct {
 	of         underlay
 	generation uint32
@@ -147,11 +150,13 @@ type hostRules struct {
 	obstacles
 }
 
-// update reads the tables again if they have changed. It must be called in the host's namespace. Huge
+// update reads the tables again if they may have changed. It must be called in the host's namespace. Huge
 // tables may change all the time, so it reads at most a thousand rules a second on average.
 func (h *hostRules) update(u underlay) error {
 	generation, err := nft.Generation()
-	if err != nil || h.of == u && (generation == h.generation || time.Now().Before(h.next)) {
+	// The tables of iptables-legacy have no generation.
+	same := generation == h.generation && (time.Since(h.next) < legacyPeriod || nft.LegacyTables() == nil)
+	if err != nil || h.of == u && (same || time.Now().Before(h.next)) {
 		return err
 	}
 	in, out, err := nft.DeviceChains(u.name)

@@ -53,6 +53,20 @@ var (
 	errLegacyForm    = errors.New("its rules have an unknown form")
 )
 
+// inUse returns the names of the tables that the calling thread's namespace has.
+func (f legacyFamily) inUse() []string {
+	names, _ := os.ReadFile("/proc/thread-self/net/" + f.names) // absent without the module
+	return strings.Fields(string(names))
+}
+
+// LegacyTables returns the names of the namespace's legacy tables, of both IP versions.
+func LegacyTables() (names []string) {
+	for _, f := range legacyFamilies {
+		names = append(names, f.inUse()...)
+	}
+	return names
+}
+
 // readLegacy reads the legacy tables that are in use. Asking for another one would create it.
 func readLegacy() ([]*Table, error) {
 	if bits.UintSize != 64 {
@@ -60,8 +74,7 @@ func readLegacy() ([]*Table, error) {
 	}
 	var out []*Table
 	for _, f := range legacyFamilies {
-		names, _ := os.ReadFile("/proc/thread-self/net/" + f.names) // absent without the module
-		for name := range strings.FieldsSeq(string(names)) {
+		for _, name := range f.inUse() {
 			t, err := f.read(name)
 			for try := 0; errors.Is(err, unix.EAGAIN) && try < 10; try++ { // it has just been replaced
 				t, err = f.read(name)
