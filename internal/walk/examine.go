@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -102,23 +100,20 @@ func (e *examination) run(client netip.Addr, least trace.Harm) (out []trace.Dama
 
 // closed says why no port on which the task listens takes connections; "" if one does.
 func (e *examination) closed() (why string) {
-	for name, proto := range map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP} {
-		var socks []nl.BoundSocket
-		err := nl.Do(e.wire.Task.Netns, func() (err error) { socks, err = nl.Bound(proto); return err })
-		if err != nil {
-			return "" // not known
+	socks, err := Walker{}.Sockets(e.wire.Task.Netns)
+	if err != nil {
+		return "" // not known
+	}
+	for _, s := range socks {
+		if s.At.Addr().Unmap().IsLoopback() {
+			continue
 		}
-		for _, s := range socks {
-			if s.At.Addr().Unmap().IsLoopback() {
-				continue
-			}
-			blocked := e.in(e.wire.Gateway, name, s.At.Port())
-			if blocked == "" {
-				return ""
-			}
-			if why == "" || blocked < why { // the same each time
-				why = blocked
-			}
+		blocked := e.in(e.wire.Gateway, s.Protocol, s.At.Port())
+		if blocked == "" {
+			return ""
+		}
+		if why == "" || blocked < why { // the same each time
+			why = blocked
 		}
 	}
 	return why

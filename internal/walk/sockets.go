@@ -1,9 +1,7 @@
 package walk
 
 import (
-	"bytes"
 	"fmt"
-	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -33,11 +31,8 @@ func (Walker) Sockets(netns string) (out []findings.Socket, err error) {
 func (Walker) Redirects(netns string) (may bool) {
 	err := nl.Do(netns, func() error {
 		tables, err := nft.Tables()
-		may = slices.ContainsFunc(tables, func(t nft.TableName) bool { return t.Name != reserved.TableTask })
-		for _, legacy := range []string{"ip_tables_names", "ip6_tables_names"} {
-			names, _ := os.ReadFile("/proc/thread-self/net/" + legacy) // missing without iptables-legacy
-			may = may || bytes.Contains(names, []byte("nat")) || bytes.Contains(names, []byte("mangle"))
-		}
+		may = slices.ContainsFunc(tables, func(t nft.TableName) bool { return t.Name != reserved.TableTask }) ||
+			slices.ContainsFunc(nft.LegacyTables(), func(name string) bool { return name == "nat" || name == "mangle" })
 		return err
 	})
 	return may || err != nil
