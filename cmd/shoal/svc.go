@@ -107,7 +107,7 @@ func (t *taskFlags) attachments() ([]*shoalv1.NetworkAttachment, error) {
 }
 
 func (t *taskFlags) spec(command []string) (*shoalv1.TaskSpec, error) {
-	s := &shoalv1.TaskSpec{Command: spec.Texts(command), Dns: t.dns, DnsSearch: t.dnsSearch, DnsOptions: t.dnsOptions, ExtraHosts: t.hosts, Links: t.links, Expose: t.expose, Hostname: t.hostname, User: spec.Text(t.user), Dir: spec.Text(t.dir), StopSignal: t.stopSignal, StopGraceMs: t.stopGrace.Milliseconds()}
+	s := &shoalv1.TaskSpec{Command: spec.Texts(command), Dns: t.dns, DnsSearch: t.dnsSearch, DnsOptions: t.dnsOptions, ExtraHosts: t.hosts, Links: t.links, Expose: t.expose, Hostname: t.hostname, User: spec.Text(t.user), Dir: spec.Text(t.dir), StopSignal: t.stopSignal, StopGraceMs: graceMs(t.stopGrace)}
 	if _, err := spec.ParseSignal(t.stopSignal); err != nil {
 		return nil, fmt.Errorf("--stop-signal: %w", err)
 	}

@@ -256,7 +256,7 @@ remaining old replicas keep running (--update-failure-action). Another update re
 			set("network-alias-rm", func() error { edit.RemoveAliases(aliasRm); return nil })
 			set("hostname", func() error { sp.Task.Hostname = hostname; return nil })
 			set("endpoint-mode", func() error { sp.EndpointMode = mode; return nil })
-			set("stop-grace-period", func() error { sp.Task.StopGraceMs = grace.Milliseconds(); return nil })
+			set("stop-grace-period", func() error { sp.Task.StopGraceMs = graceMs(grace); return nil })
 			set("env-rm", func() error { sp.Task.Env = client.WithoutKeys(sp.Task.Env, spec.Texts(envRm)); return nil })
 			set("env-file", func() error {
 				tf := taskFlags{envFile: envFile}
