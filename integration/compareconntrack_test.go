@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,6 +68,16 @@ var twinFates = []struct {
 type heldConn struct {
 	twinConn
 	name, kept string
+	byIPVS     bool // IPVS may have it in its own table, in place of conntrack
+}
+
+// agrees reports whether the nodes keep a connection as long with the fast path as without, and as long as wanted.
+func (c heldConn) agrees(on, off [2]string) bool {
+	// In a guest, entries that last for minutes can expire before the last connection has met its fate.
+	if c.byIPVS || inVM && c.kept == keptMinutes {
+		return !slices.ContainsFunc(append(on[:], off[:]...), func(kept string) bool { return kept != c.kept && kept != keptNot })
+	}
+	return on == off && slices.Contains(off[:], c.kept)
 }
 
 // compareConntrack: conntrack keeps each connection as long, and ends up with as many.
@@ -81,7 +92,7 @@ func (p twins) compareConntrack() {
 	p.compare("conntrack", func(w *twin, rng *rand.Rand, _ sights) error {
 		var fates sync.WaitGroup
 		defer fates.Wait()
-		for _, r := range w.routes[:routeIPv6] {
+		for i, r := range w.routes[:routeIPv6] {
 			for _, fate := range twinFates {
 				busy, server := rng.IntN(2) == 0, rng.IntN(3) == 0
 				name := fmt.Sprintf("%s, busy %t, the server %t: %s", r.name, busy, server, fate.name)
@@ -94,7 +105,7 @@ func (p twins) compareConntrack() {
 				if err != nil {
 					return fmt.Errorf("%s: %w", name, err)
 				}
-				*held[w] = append(*held[w], heldConn{c, name, fate.kept})
+				*held[w] = append(*held[w], heldConn{c, name, fate.kept, inVM && (i == routeVIP || i == routeReplicaNode)})
 				c = c.turned(server)
 				if err := c.exchange(randomBytes(rng, 1+rng.IntN(20_000))); err != nil {
 					return fmt.Errorf("%s: %w", name, err)
@@ -122,12 +133,12 @@ func (p twins) compareConntrack() {
 		diff = nil
 		for i, c := range *held[p.off] {
 			a, b := on.kept((*held[p.on])[i].twinConn), off.kept(c.twinConn)
-			if a != b || b[0] != c.kept && b[1] != c.kept {
+			if !c.agrees(a, b) {
 				diff = errors.Join(diff, fmt.Errorf("%s: the nodes keep it %q with the fast path, and %q without; want %q", c.name, a, b, c.kept))
 			}
 		}
-		if a, b := on.lasting(), off.lasting(); a != b {
-			diff = errors.Join(diff, fmt.Errorf("after five minutes the nodes have %d entries with the fast path, and %d without", a, b))
+		if a, b := on.lasting(*held[p.on]), off.lasting(*held[p.off]); a != b {
+			diff = errors.Join(diff, fmt.Errorf("after five minutes the nodes have %d other entries with the fast path, and %d without", a, b))
 		}
 		if diff == nil {
 			return
@@ -180,8 +191,15 @@ func (all trackedConns) kept(c twinConn) (kept [2]string) {
 	return kept
 }
 
-// lasting counts each node's entries that are still there in five minutes.
-func (all trackedConns) lasting() (n [2]int) {
+// lasting counts each node's entries that are still there in five minutes, without one for each held connection.
+func (all trackedConns) lasting(held []heldConn) (n [2]int) {
+	for _, c := range held {
+		for i, kept := range all.kept(c.twinConn) {
+			if kept == keptHour || kept == keptLonger {
+				n[i]--
+			}
+		}
+	}
 	for i, flows := range all {
 		for _, f := range flows {
 			if f.TimeOut > 300 {
