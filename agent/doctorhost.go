@@ -125,7 +125,7 @@ func (m *member) tracedFindings(ctx context.Context) []finding {
 			if err != nil || len(r.Steps) == 0 || r.Steps[len(r.Steps)-1].Rule == "" || r.End == trace.Delivered {
 				continue
 			}
-			out = append(out, finding{"warn", fmt.Sprintf("packets of %s to port %d don't arrive, which the nodes use among themselves: %s", p.Name, x.port, r.Reason), r.Hint})
+			out = append(out, finding{"warn", fmt.Sprintf("packets of %s to port %d don't arrive or get no answer, which the nodes use among themselves: %s", p.Name, x.port, r.Reason), r.Hint})
 		}
 	}
 	return out

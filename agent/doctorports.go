@@ -19,8 +19,8 @@ const (
 	maxPortsOfOne  = 4
 )
 
-// closedPortFindings reports published ports that the host's firewall closes to all clients. A firewall that
-// looks at the client's address is taken to admit those that it should.
+// closedPortFindings reports published ports that the host's firewall or routes close to all clients. A firewall
+// that looks at the client's address is taken to admit those that it should.
 func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) []finding {
 	if tracer == nil || v == nil {
 		return nil
@@ -45,10 +45,15 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 				continue // its clients come by another device
 			}
 			r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: p.Protocol, Src: client.String(), SrcPort: 40000, Dst: to.String(), DstPort: uint32(p.Published)}, n)
+			closed := fmt.Sprintf("published port %d of %s is closed: %s", p.Published, owner, r.GetReason())
+			switch {
+			case err != nil:
+			case strings.HasPrefix(r.Reason, trace.NoWayBack):
+				out = append(out, finding{"warn", closed, r.Hint})
 			// A packet that gets to the hook input is one for which this node has no replica.
-			if err == nil && !r.BySource && strings.HasPrefix(r.Reason, trace.HostFirewall) && r.Steps[len(r.Steps)-1].At != reserved.Input {
-				out = append(out, finding{"warn", fmt.Sprintf("published port %d of %s is closed: %s", p.Published, owner, r.Reason),
-					fmt.Sprintf("accept the clients that should reach it, in that chain; 'shoal trace CLIENT %s' shows the command for one", netip.AddrPortFrom(to, p.Published))})
+			case !r.BySource && strings.HasPrefix(r.Reason, trace.HostFirewall) && r.Steps[len(r.Steps)-1].At != reserved.Input:
+				out = append(out, finding{"warn", closed,
+					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))})
 			}
 		}
 	}

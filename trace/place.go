@@ -48,6 +48,9 @@ var ErrRequest = errors.New("bad request")
 // HostFirewall begins the reason for a packet that a rule of the host drops, if the rule isn't Shoal's.
 const HostFirewall = "the host's firewall"
 
+// NoWayBack begins the reason for a connection whose answers the host can't route.
+const NoWayBack = "host has no route for the answers"
+
 // Ends of a packet's way on a node.
 const (
 	Delivered = "delivered" // to a task, or to the node

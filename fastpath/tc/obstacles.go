@@ -159,16 +159,12 @@ func (h *hostRules) update(u underlay) error {
 	if err != nil || h.of == u && (same || time.Now().Before(h.next)) {
 		return err
 	}
-	in, out, err := nft.DeviceChains(u.name)
-	if err != nil {
-		return err
-	}
 	rules, err := nft.ReadRules()
 	if err != nil {
 		return err
 	}
-	why := func(chain string, p *nft.Packet, points ...string) string {
-		if chain != "" {
+	why := func(p *nft.Packet, atDevice string, points ...string) string {
+		if chain := rules.DeviceChain(atDevice, u.name); chain != "" {
 			return chain + " filters on device " + u.name
 		}
 		p.Untracked, p.IsLocal = true, func(a netip.Addr) bool { return a == u.addr }
@@ -183,7 +179,7 @@ func (h *hostRules) update(u underlay) error {
 	other := netip.AddrFrom4([4]byte{192, 0, 2, 1}) // RFC 5737; it stands for any node
 	sent, received := nft.NewPacket(u.addr, other, unix.IPPROTO_UDP, udp), nft.NewPacket(other, u.addr, unix.IPPROTO_UDP, udp)
 	sent.OIF, sent.OIFIndex, received.IIF, received.IIFIndex = u.name, u.index, u.name, u.index
-	o := obstacles{why(out, sent, reserved.Output, reserved.Postrouting), why(in, received, reserved.Prerouting, reserved.Input)}
+	o := obstacles{why(sent, nft.Egress, reserved.Output, reserved.Postrouting), why(received, nft.Ingress, reserved.Prerouting, reserved.Input)}
 	*h = hostRules{u, generation, time.Now().Add(time.Duration(rules.Len()) * time.Millisecond), o}
 	return nil
 }

@@ -17,151 +17,6 @@ import (
 	"github.com/shoalnet/shoal/internal/reserved"
 )
 
-// Packet is a packet that is not sent, to find out what the rules would do with it.
-type Packet struct {
-	IP   []byte // from the IP header on
-	Link []byte // the Ethernet header, if there is one
-
-	IIF, OIF           string // devices; "": none
-	IIFIndex, OIFIndex int
-	Mark               uint32
-
-	// What conntrack knows of its connection, of which it is the first packet, or the answer to that.
-	Reply     bool
-	Untracked bool
-	CTMark    uint32
-	DNAT      bool           // its destination was translated
-	To        netip.AddrPort // its destination before that
-
-	// IsLocal tells whether an address is the namespace's own. AddrOf returns the address of a
-	// device that the kernel sends with.
-	IsLocal func(netip.Addr) bool
-	AddrOf  func(dev int, v6 bool) netip.Addr
-	// Pick selects one of the backends of a balancer, which then has as many as Choices.
-	Pick, Choices int
-}
-
-// NewPacket makes the first packet of a connection. l4 is what follows the IP header.
-func NewPacket(src, dst netip.Addr, proto byte, l4 []byte) *Packet {
-	p := &Packet{To: netip.AddrPortFrom(dst, 0)}
-	if dst.Is4() {
-		p.IP = make([]byte, 20, 20+len(l4))
-		p.IP[0], p.IP[8], p.IP[9] = 0x45, 64, proto
-		binary.BigEndian.PutUint16(p.IP[2:], uint16(20+len(l4)))
-		copy(p.IP[12:], src.AsSlice())
-		copy(p.IP[16:], dst.AsSlice())
-	} else {
-		p.IP = make([]byte, 40, 40+len(l4))
-		p.IP[0], p.IP[6], p.IP[7] = 0x60, proto, 64
-		binary.BigEndian.PutUint16(p.IP[4:], uint16(len(l4)))
-		copy(p.IP[8:], src.AsSlice())
-		copy(p.IP[24:], dst.AsSlice())
-	}
-	p.IP = append(p.IP, l4...)
-	if len(l4) >= 4 && proto != unix.IPPROTO_ICMP && proto != unix.IPPROTO_ICMPV6 {
-		p.To = p.Dst()
-	}
-	return p
-}
-
-// Enter has the packet come to another namespace, which knows nothing of its connection.
-func (p *Packet) Enter() {
-	p.Mark, p.CTMark, p.Untracked, p.DNAT, p.To = 0, 0, false, false, p.Dst()
-}
-
-// tcpFlagsAt is where the TCP header has its flags.
-const tcpFlagsAt = 13
-
-// Answer returns the packet that answers p, by no device yet.
-func (p *Packet) Answer() *Packet {
-	a := &Packet{IP: bytes.Clone(p.IP), Reply: true, Untracked: p.Untracked, CTMark: p.CTMark, DNAT: p.DNAT, To: p.To, IsLocal: p.IsLocal, AddrOf: p.AddrOf}
-	a.SetSrc(p.Dst())
-	a.SetDst(p.Src())
-	if at := p.header() + tcpFlagsAt; p.Proto() == unix.IPPROTO_TCP && at < len(a.IP) {
-		a.IP[at] |= 0x10 // ACK
-	}
-	return a
-}
-
-// state is the state of its connection, as a bit.
-func (p *Packet) state() uint32 {
-	switch {
-	case p.Untracked:
-		return ctUntracked
-	case p.Reply:
-		return ctEstablished
-	}
-	return ctNew
-}
-
-// addrType is the type of an address's route (RTN_…).
-func (p *Packet) addrType(a netip.Addr) uint32 {
-	switch {
-	case a.IsMulticast():
-		return unix.RTN_MULTICAST
-	case p.IsLocal(a):
-		return unix.RTN_LOCAL
-	}
-	return unix.RTN_UNICAST
-}
-
-func (p *Packet) v6() bool { return p.IP[0]>>4 == 6 }
-
-func (p *Packet) header() int {
-	if p.v6() {
-		return 40
-	}
-	return 20
-}
-
-// Proto returns the transport protocol (IPPROTO_…).
-func (p *Packet) Proto() byte {
-	if p.v6() {
-		return p.IP[6]
-	}
-	return p.IP[9]
-}
-
-func (p *Packet) hasPorts() bool {
-	return slices.Contains([]byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}, p.Proto()) && len(p.IP) >= p.header()+4
-}
-
-func (p *Packet) end(at, at6, port int) netip.AddrPort {
-	b := p.IP[at : at+4]
-	if p.v6() {
-		b = p.IP[at6 : at6+16]
-	}
-	a, _ := netip.AddrFromSlice(b)
-	if !p.hasPorts() {
-		return netip.AddrPortFrom(a, 0)
-	}
-	return netip.AddrPortFrom(a, binary.BigEndian.Uint16(p.IP[p.header()+port:]))
-}
-
-// Src returns the source address and port.
-func (p *Packet) Src() netip.AddrPort { return p.end(12, 8, 0) }
-
-// Dst returns the destination address and port.
-func (p *Packet) Dst() netip.AddrPort { return p.end(16, 24, 2) }
-
-// SetDst translates the destination; SetSrc the source. A port of 0 stays.
-func (p *Packet) SetDst(to netip.AddrPort) { p.set(16, 24, 2, to) }
-
-// SetSrc translates the source.
-func (p *Packet) SetSrc(to netip.AddrPort) { p.set(12, 8, 0, to) }
-
-func (p *Packet) set(at, at6, port int, to netip.AddrPort) {
-	if a := to.Addr(); a.IsValid() && a.Is6() == p.v6() {
-		if a.Is6() {
-			at = at6
-		}
-		copy(p.IP[at:], a.AsSlice())
-	}
-	if to.Port() != 0 && p.hasPorts() {
-		binary.BigEndian.PutUint16(p.IP[p.header()+port:], to.Port())
-	}
-}
-
 // Change is something that a rule did to a packet.
 type Change struct {
 	Table, Chain string
@@ -178,7 +33,8 @@ type Decision struct {
 	Rule     string       // in the words of nft(8)
 	Why      string       // if it is Shoal's rule: its reason
 	Before   fwrule.Place // where a rule would have to accept it
-	BySource bool         // a rule before, or that one, has read the source address, so others may pass
+	BySource bool         // a rule before, or that one, has read the client's address, so others may pass
+	Diverted *Change      // the first rule that gave it another destination, or kept it from conntrack
 	Changes  []Change
 	Accepts  *Change  // the rule that accepted it last, where the policy would drop it
 	Doubts   []string // rules that may drop it, which can't be told
@@ -194,13 +50,26 @@ type Rules struct {
 
 // ReadRules reads the rules that packets meet in the namespace.
 func ReadRules() (*Rules, error) {
-	ts, err := ReadAll()
+	ts, err := readFamilies(append(slices.Clone(ipFamilies), nftables.TableFamilyNetdev)...)
 	if err == nil {
 		var legacy []*Table
 		legacy, err = readLegacy()
 		ts = append(ts, legacy...)
 	}
 	return &Rules{tables: slices.DeleteFunc(ts, func(t *Table) bool { return t.Dormant }), elems: map[string][]Elem{}}, err
+}
+
+// Split returns the rules of Shoal's tables, and those of all others.
+func (k *Rules) Split() (ours, others *Rules) {
+	ours, others = &Rules{elems: k.elems}, &Rules{elems: k.elems}
+	for _, t := range k.tables {
+		if strings.HasPrefix(t.Name, "shoal") {
+			ours.tables = append(ours.tables, t)
+		} else {
+			others.tables = append(others.tables, t)
+		}
+	}
+	return ours, others
 }
 
 type place struct {
@@ -224,7 +93,7 @@ func (k *Rules) at(point string, v6 bool) []place {
 	}
 	var out []place
 	for _, t := range k.tables {
-		if t.Family == nftables.TableFamilyIPv4 && v6 || t.Family == nftables.TableFamilyIPv6 && !v6 {
+		if t.Family == nftables.TableFamilyIPv4 && v6 || t.Family == nftables.TableFamilyIPv6 && !v6 || t.Family == nftables.TableFamilyNetdev {
 			continue
 		}
 		for _, c := range t.Chains {
@@ -239,11 +108,21 @@ func (k *Rules) at(point string, v6 bool) []place {
 	return out
 }
 
-// Meet has a packet meet the chains of a hook, which may change it.
+// Meet has a packet meet the chains of a hook, which may change it. The hook may be the Ingress or
+// Egress of the packet's device.
 func (k *Rules) Meet(point string, p *Packet) (Decision, error) {
+	var chains []place
+	switch point {
+	case Ingress:
+		chains = k.atDevice(point, p.IIF)
+	case Egress:
+		chains = k.atDevice(point, p.OIF)
+	default:
+		chains = k.at(point, p.v6())
+	}
 	var d Decision
 	translated := false
-	for _, at := range k.at(point, p.v6()) {
+	for _, at := range chains {
 		if at.c.Type == reserved.NAT && (translated || p.Untracked || p.Reply) {
 			continue
 		}
@@ -253,6 +132,9 @@ func (k *Rules) Meet(point string, p *Packet) (Decision, error) {
 			return d, fmt.Errorf("nftables table %s, chain %s: %w", at.t, at.c.Name, err)
 		}
 		translated = translated || e.translated
+		if e.diverted != nil && d.Diverted == nil {
+			d.Diverted, d.BySource = e.diverted, e.source
+		}
 		if v == none && at.c.Policy == VerdictDrop {
 			e.dropped(at.c, nil, false)
 			v = drops
@@ -285,17 +167,22 @@ type evaluation struct {
 	d          *Decision
 	translated bool
 	spares     []string // see Decision
-	source     bool     // the packet's source address was read
+	source     bool     // the client's address was read
+	diverted   *Change  // see Decision
 	regs       [registers]byte
 	to         string // chain of a jump or goto
 	code       int32  // verdict
 }
 
-func (e *evaluation) dropped(c *KernelChain, r *KernelRule, rejected bool) {
-	e.d.Dropped, e.d.Rejected, e.d.Table, e.d.Chain = true, rejected, e.table.String(), c.Name
+func (e *evaluation) tableName() string {
 	if e.table.Legacy {
-		e.d.Table += " of iptables-legacy"
+		return e.table.String() + " of iptables-legacy"
 	}
+	return e.table.String()
+}
+
+func (e *evaluation) dropped(c *KernelChain, r *KernelRule, rejected bool) {
+	e.d.Dropped, e.d.Rejected, e.d.Table, e.d.Chain = true, rejected, e.tableName(), c.Name
 	if r != nil {
 		e.d.Handle, e.d.Rule, e.d.Why = r.Handle, Text(e.table.Family, r.Exprs, e.named), r.Reason()
 	}
@@ -304,6 +191,19 @@ func (e *evaluation) dropped(c *KernelChain, r *KernelRule, rejected bool) {
 
 func (e *evaluation) changed(c *KernelChain, what string) {
 	e.d.Changes = append(e.d.Changes, Change{e.table.String(), c.Name, what})
+}
+
+// divert notes the first change after which no other rule can translate the packet's destination.
+func (e *evaluation) divert(c *KernelChain, what string) {
+	if e.diverted == nil {
+		e.diverted = &Change{e.tableName(), c.Name, what}
+	}
+}
+
+// untrack keeps the packet from conntrack, and so from NAT.
+func (e *evaluation) untrack(c *KernelChain) {
+	e.p.Untracked = true
+	e.divert(c, "keeps it from conntrack")
 }
 
 // registers is the size of all registers, and as much again so that the longest value fits behind
@@ -394,7 +294,7 @@ func (e *evaluation) expr(c *KernelChain, r *KernelRule, name string, data []byt
 	case "counter", "log", "limit", "quota", "last", "dynset", "objref", "connlimit":
 		return none, nil
 	case "notrack":
-		e.p.Untracked = true
+		e.untrack(c)
 		return none, nil
 	case "immediate":
 		if w := at(unix.NFTA_IMMEDIATE_DATA, unix.NFTA_DATA_VERDICT); w != nil {
@@ -590,7 +490,7 @@ func (e *evaluation) payload(data []byte) error {
 		b = e.p.Link
 	case unix.NFT_PAYLOAD_NETWORK_HEADER:
 		b = e.p.IP
-		e.source = e.source || off == 12 && !e.p.v6() || off == 8 && e.p.v6()
+		e.source = e.source || off == e.p.clientAt()
 	case unix.NFT_PAYLOAD_TRANSPORT_HEADER:
 		b = e.p.IP[e.p.header():]
 	default:
@@ -625,10 +525,7 @@ func (e *evaluation) ct(c *KernelChain, data []byte) error {
 			v[0] = 1
 		}
 	case unix.NFT_CT_STATUS:
-		v = u32(0)
-		if p.DNAT {
-			v = u32(IPSDstNAT)
-		}
+		v = u32(p.status())
 	case unix.NFT_CT_MARK:
 		v = u32(p.CTMark)
 	case unix.NFT_CT_L3PROTOCOL:
@@ -641,11 +538,11 @@ func (e *evaluation) ct(c *KernelChain, data []byte) error {
 	case unix.NFT_CT_DST, unix.NFT_CT_DST_IP, unix.NFT_CT_DST_IP6:
 		v = p.To.Addr().AsSlice()
 	case unix.NFT_CT_SRC, unix.NFT_CT_SRC_IP, unix.NFT_CT_SRC_IP6:
-		v = p.Src().Addr().AsSlice()
+		v = p.client().Addr().AsSlice()
 	case unix.NFT_CT_PROTO_DST:
 		v = binary.BigEndian.AppendUint16(nil, p.To.Port())
 	case unix.NFT_CT_PROTO_SRC:
-		v = binary.BigEndian.AppendUint16(nil, p.Src().Port())
+		v = binary.BigEndian.AppendUint16(nil, p.client().Port())
 	default:
 		return errUnknown
 	}
@@ -698,15 +595,17 @@ func (e *evaluation) translate(c *KernelChain, dst bool, to netip.AddrPort) verd
 		e.p.SetDst(to)
 		e.p.DNAT = true
 		e.changed(c, "destination becomes "+End(e.p.Dst()))
+		e.divert(c, "sends it to "+End(e.p.Dst()))
 	} else if to.Addr() != e.p.Src().Addr() {
 		e.p.SetSrc(to)
+		e.p.SNAT = true
 		e.changed(c, "source becomes "+End(e.p.Src()))
 	}
 	return accepts
 }
 
 func (e *evaluation) masquerade(c *KernelChain) verdict {
-	e.translated = true
+	e.translated, e.p.SNAT = true, true
 	if e.p.AddrOf != nil {
 		e.p.SetSrc(netip.AddrPortFrom(e.p.AddrOf(e.p.OIFIndex, e.p.v6()), 0))
 	}
@@ -729,6 +628,7 @@ func (e *evaluation) redirect(c *KernelChain, port uint16) verdict {
 	}
 	p.SetDst(netip.AddrPortFrom(to, port))
 	e.changed(c, fmt.Sprintf("redirect to port %d of this machine", p.Dst().Port()))
+	e.divert(c, fmt.Sprintf("sends it to port %d", p.Dst().Port()))
 	return accepts
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -19,39 +18,6 @@ func Generation() (uint32, error) {
 		return 0, fmt.Errorf("read the generation of nftables: %w", err)
 	}
 	return u32of(Attr(slices.Concat(msgs...), unix.NFTA_GEN_ID)), nil
-}
-
-// Attributes of a chain's hook that golang.org/x/sys/unix lacks (linux/netfilter/nf_tables.h).
-const (
-	nftaHookDevs     = 4
-	nftaDevicePrefix = 2
-	inetIngress      = 5 // NF_INET_INGRESS
-	netdevEgress     = 1 // NF_NETDEV_EGRESS
-)
-
-// DeviceChains names a chain at a device's ingress, and one at its egress; "" if there is none.
-func DeviceChains(device string) (ingress, egress string, err error) {
-	for _, f := range []nftables.TableFamily{nftables.TableFamilyNetdev, nftables.TableFamilyINet} {
-		msgs, err := dump(f, unix.NFT_MSG_GETCHAIN)
-		if err != nil {
-			return "", "", fmt.Errorf("list nftables chains: %w", err)
-		}
-		for _, m := range msgs {
-			hook := Attr(m, unix.NFTA_CHAIN_HOOK)
-			there := cstr(Attr(hook, unix.NFTA_HOOK_DEV)) == device
-			Each(Attr(hook, nftaHookDevs), func(typ uint16, v []byte) {
-				there = there || cstr(v) == device || typ == nftaDevicePrefix && strings.HasPrefix(device, cstr(v))
-			})
-			name := chainName(cstr(Attr(m, unix.NFTA_CHAIN_TABLE)), cstr(Attr(m, unix.NFTA_CHAIN_NAME)))
-			switch num := u32of(Attr(hook, unix.NFTA_HOOK_HOOKNUM)); {
-			case there && num == netdevEgress:
-				egress = name
-			case there && (num == unix.NF_NETDEV_INGRESS || num == inetIngress):
-				ingress = name
-			}
-		}
-	}
-	return ingress, egress, nil
 }
 
 func chainName(table, chain string) string { return "chain " + chain + " of table " + table }

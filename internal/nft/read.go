@@ -33,6 +33,8 @@ type KernelChain struct {
 	Type   string
 	Policy uint32 // NF_ACCEPT or NF_DROP, of a chain with a hook
 	Rules  []KernelRule
+
+	Devices []string // at whose ingress or egress it is
 }
 
 // KernelRule is a rule as the kernel has it.
@@ -144,10 +146,14 @@ func Read(f nftables.TableFamily, name string) (*Table, error) {
 	return t, fill(f, name, map[string]*Table{name: t})
 }
 
-// ReadAll reads all tables of the families that IP packets meet.
-func ReadAll() ([]*Table, error) {
+// ReadAll reads all tables of the families that packets meet in the IP stack.
+func ReadAll() ([]*Table, error) { return readFamilies(ipFamilies...) }
+
+var ipFamilies = []nftables.TableFamily{nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}
+
+func readFamilies(families ...nftables.TableFamily) ([]*Table, error) {
 	var out []*Table
-	for _, f := range []nftables.TableFamily{nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {
+	for _, f := range families {
 		msgs, err := dump(f, unix.NFT_MSG_GETTABLE)
 		if err != nil {
 			return nil, fmt.Errorf("list nftables tables: %w", err)
@@ -201,6 +207,7 @@ func fill(f nftables.TableFamily, only string, tables map[string]*Table) error {
 			case unix.NFTA_CHAIN_HOOK:
 				c.Hook = int(u32of(Attr(v, unix.NFTA_HOOK_HOOKNUM)))
 				c.Prio = int32(u32of(Attr(v, unix.NFTA_HOOK_PRIORITY)))
+				c.Devices = hookDevices(v)
 			}
 		})
 		if t != nil {

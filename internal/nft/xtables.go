@@ -98,15 +98,19 @@ func matchPorts(p *Packet, info []byte) (bool, error) {
 
 // matchConntrack reads xt_conntrack_mtinfo2 and 3, if they ask only for the state.
 func matchConntrack(p *Packet, info []byte) (bool, error) {
-	const byState, alias, dnat, untracked = 1, 1 << 13, 1 << 7, 1 << 8
+	const byState, alias, snat, dnat, untracked = 1, 1 << 13, 1 << 6, 1 << 7, 1 << 8
 	if native.Uint16(info[146:])&^alias != byState {
 		return false, errUnknown
 	}
 	state := uint16(p.state())
+	if p.DNAT {
+		state |= dnat
+	}
+	if p.SNAT {
+		state |= snat
+	}
 	if p.Untracked {
 		state = untracked
-	} else if p.DNAT {
-		state |= dnat
 	}
 	return (native.Uint16(info[150:])&state != 0) != (native.Uint16(info[148:])&byState != 0), nil
 }
@@ -141,6 +145,12 @@ func (e *evaluation) target(c *KernelChain, r *KernelRule, name string, info []b
 		e.dropped(c, r, true)
 		return drops, nil
 	case "LOG", "NFLOG", "TCPMSS":
+		return none, nil
+	case "NOTRACK", "CT":
+		const notrack = 1 // of the flags at the start of xt_ct_target_info
+		if name == "NOTRACK" || len(info) >= 2 && native.Uint16(info)&notrack != 0 {
+			e.untrack(c)
+		}
 		return none, nil
 	case "MASQUERADE":
 		return e.masquerade(c), nil

@@ -12,10 +12,13 @@ import (
 // acceptHint says how to let a packet pass another program's firewall. The rule that drops it
 // stays, because it may be a list of bans, or the last rule of the firewall.
 func (w *walk) acceptHint(point string, d nft.Decision, p *nft.Packet) string {
-	if d.Handle == 0 && point == reserved.Forward && w.at.Netns == "" {
+	if d.Handle == 0 && point == reserved.Forward && w.at.Netns == "" && !p.Reply {
 		return "accept it in your firewall's configuration, after your own rules: 'shoal doctor' on this node shows the command"
 	}
 	m := fwrule.Match{From: []netip.Addr{p.Src().Addr()}, To: []netip.Addr{p.Dst().Addr()}, Protocol: strconv.Itoa(int(p.Proto())), Port: int(p.Dst().Port())}
+	if p.Reply {
+		m.Port, m.FromPort = int(p.Src().Port()), true
+	}
 	if m.Port != 0 {
 		m.Protocol = protocols[p.Proto()]
 	}

@@ -177,8 +177,5 @@ func (w *walk) answers(rules *nft.Rules) (bool, error) {
 func (w *walk) hearsAnswer(rules *nft.Rules) (bool, error) {
 	a := w.p.Answer()
 	a.IIF, a.IIFIndex = w.p.OIF, w.p.OIFIndex
-	if ok, err := w.meet(rules, reserved.Prerouting, a); !ok {
-		return false, err
-	}
-	return w.meet(rules, reserved.Input, a)
+	return w.pass(rules, a, nft.Ingress, reserved.Prerouting, reserved.Input)
 }

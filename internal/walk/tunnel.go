@@ -87,10 +87,8 @@ func (w *walk) leave(t *shoalv1.TraceTunnel) error {
 			return nil
 		}
 		w.p.OIF, w.p.OIFIndex = r.dev, r.index
-		for _, point := range []string{reserved.Output, reserved.Postrouting} {
-			if ok, err := w.meet(rules, point, w.p); !ok {
-				return err
-			}
+		if ok, err := w.pass(rules, w.p, reserved.Output, reserved.Postrouting, nft.Egress); !ok {
+			return err
 		}
 		if l, err := netlink.LinkByIndex(r.index); err == nil && w.isDown(l) {
 			return nil
@@ -178,12 +176,8 @@ func (w *walk) arrive(t *shoalv1.TraceTunnel) (*hop, error) {
 			w.drop(fmt.Sprintf("no device of this node has the address %s, to which the other nodes send", t.To), "give it back, or join again with another --advertise-addr")
 			return nil
 		}
-		for _, point := range []string{reserved.Prerouting, reserved.Input} {
-			if ok, err := w.meet(rules, point, w.p); !ok {
-				return err
-			}
-		}
-		return nil
+		_, err = w.pass(rules, w.p, nft.Ingress, reserved.Prerouting, reserved.Input)
+		return err
 	})
 	if err != nil || w.out.End != "" {
 		return nil, err

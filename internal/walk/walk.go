@@ -195,12 +195,35 @@ func (w *walk) drop(reason, hint string) *shoalv1.TraceResponse {
 
 // meet has the packet meet the rules of a hook. It tells whether the packet passed.
 func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error) {
+	before := p.Clone()
 	d, err := rules.Meet(point, p)
 	if err != nil {
 		return false, err
 	}
+	return w.follow(point, d, p) && !w.misses(rules, point, d, before), nil
+}
+
+// pass is meet for several hooks.
+func (w *walk) pass(rules *nft.Rules, p *nft.Packet, points ...string) (bool, error) {
+	for _, point := range points {
+		if ok, err := w.meet(rules, point, p); !ok {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// doubt notes a rule that can't be evaluated.
+func (w *walk) doubt(rule string) {
+	if rule = w.at.Label + ", " + rule; !slices.Contains(w.out.Doubts, rule) {
+		w.out.Doubts = append(w.out.Doubts, rule)
+	}
+}
+
+// follow notes what the rules of a hook did with a packet. It tells whether the packet passed.
+func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 	for _, x := range d.Doubts {
-		w.out.Doubts = append(w.out.Doubts, w.at.Label+", "+x)
+		w.doubt(x)
 	}
 	for _, c := range d.Changes {
 		w.step(point, c.What, fmt.Sprintf("table %s, chain %s", c.Table, c.Chain))
@@ -209,10 +232,11 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 		if d.Accepts != nil && d.Changes == nil {
 			w.step(point, "accepted", fmt.Sprintf("table %s, chain %s: %s", d.Accepts.Table, d.Accepts.Chain, d.Accepts.What))
 		}
-		return true, nil
+		return true
 	}
 	for _, x := range d.Spares {
-		w.out.Doubts, w.unsure = append(w.out.Doubts, w.at.Label+", "+x), true
+		w.doubt(x)
+		w.unsure = true
 	}
 	verb := "drops"
 	w.out.End, w.out.BySource = trace.Dropped, d.BySource
@@ -246,7 +270,7 @@ func (w *walk) meet(rules *nft.Rules, point string, p *nft.Packet) (bool, error)
 	default:
 		w.out.Hint = w.acceptHint(point, d, p)
 	}
-	return false, nil
+	return false
 }
 
 // reasons say in words why Shoal's own rules drop or reject. Their names are those of
@@ -279,7 +303,9 @@ var chains = map[string]string{
 
 func describe(p *nft.Packet) string {
 	proto := map[byte]string{unix.IPPROTO_TCP: "TCP", unix.IPPROTO_UDP: "UDP", unix.IPPROTO_SCTP: "SCTP"}[p.Proto()]
-	if proto == "" {
+	if proto == "" && p.Reply {
+		return "the answers to ICMP"
+	} else if proto == "" {
 		return "ICMP"
 	}
 	if p.Reply {
@@ -318,7 +344,7 @@ func (w *walk) visit(index int) (*hop, error) {
 		}
 		dev = l.Attrs().Name
 		p.IIF, p.IIFIndex = dev, l.Attrs().Index
-		if ok, err := w.meet(rules, reserved.Prerouting, p); !ok {
+		if ok, err := w.pass(rules, p, nft.Ingress, reserved.Prerouting); !ok {
 			return nil, err
 		}
 	}
@@ -353,6 +379,8 @@ func (w *walk) visit(index int) (*hop, error) {
 			if ok, err := w.answers(rules); !ok {
 				return nil, err
 			}
+		} else if ok, err := w.hostAnswers(rules, p.Src()); !ok {
+			return nil, err
 		}
 		return nil, w.deliver()
 	}
@@ -362,13 +390,16 @@ func (w *walk) visit(index int) (*hop, error) {
 			return nil, err
 		}
 	}
-	if ok, err := w.meet(rules, reserved.Postrouting, p); !ok {
+	client := p.Src()
+	if ok, err := w.pass(rules, p, reserved.Postrouting, nft.Egress); !ok {
 		return nil, err
 	}
 	if dev == "" && w.owned() {
 		if ok, err := w.hearsAnswer(rules); !ok {
 			return nil, err
 		}
+	} else if ok, err := w.hostAnswers(rules, client); !ok {
+		return nil, err
 	}
 	w.fastPath(r)
 	return w.send(r)
@@ -445,6 +476,8 @@ func (w *walk) route(dev string) *route {
 		case wired && unplugged(to.Task):
 			w.blame("the device of %s on %s was deleted", to.Task.Label, w.at.Label)
 		case w.notForwarded(dev):
+		case errors.Is(err, unix.EINVAL) && (dev == "" || blackhole(dst)):
+			w.drop(fmt.Sprintf("%s has a blackhole route or rule for %s", w.at.Label, dst), fmt.Sprintf("see '%s' and '%s'", w.ip("route show table all type blackhole"), w.ip("rule")))
 		case errors.Is(err, unix.EXDEV), errors.Is(err, unix.EINVAL):
 			w.drop(fmt.Sprintf("%s has no route back to %s by %s, so the kernel drops the packet (reverse path filter)", w.at.Label, p.Src().Addr(), dev), "check the routes, and the sysctl net.ipv4.conf.all.rp_filter")
 		case down != "":
@@ -491,6 +524,12 @@ func (w *walk) route(dev string) *route {
 	}
 	w.step("routing", text, "")
 	return out
+}
+
+// blackhole reports whether the namespace's routes discard packets to an address.
+func blackhole(to netip.Addr) bool {
+	_, err := netlink.RouteGet(to.AsSlice())
+	return errors.Is(err, unix.EINVAL)
 }
 
 // notForwarded drops the packet if the namespace doesn't forward what comes in by a device. For

@@ -1,7 +1,6 @@
 package vxlan
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -146,7 +145,7 @@ func (s *space) exits(from netip.Addr, to string) ([]exit, error) {
 		// no device if it names a nexthop object and net.ipv4.nexthop_compat_mode is 0.
 		for _, entry := range []bool{true, false} {
 			routes, err := s.h.RouteGetWithOptions(net.ParseIP(text), &netlink.RouteGetOptions{SrcAddr: from.AsSlice(), FIBMatch: entry})
-			if err != nil && !noRoute(err) {
+			if err != nil && !nl.NoRoute(err) {
 				return nil, fmt.Errorf("look up the route to %s: %w", text, err)
 			}
 			if err != nil || len(routes) == 0 || routes[0].Type != unix.RTN_UNICAST {
@@ -174,9 +173,4 @@ func hopsOf(r netlink.Route) (out []exit) {
 		out = append(out, exit{hop.LinkIndex, r.MTU})
 	}
 	return out
-}
-
-// noRoute reports whether a lookup found no route, or one of type unreachable, prohibit or blackhole.
-func noRoute(err error) bool {
-	return slices.ContainsFunc([]error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL}, func(e error) bool { return errors.Is(err, e) })
 }
