@@ -191,7 +191,9 @@ func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse 
 		check("kernel", "error", r, "")
 	}
 	if v := m.data.View(); v != nil {
-		report(check, "own network", ownFindings(ctx, a.cfg.Tracer, places(v), v.Underlay.Addr, lists))
+		n := places(v)
+		report(check, "own network", ownFindings(ctx, a.cfg.Tracer, n, v.Underlay.Addr, lists))
+		report(check, "conntrack", conntrackFindings(a.cfg.Tracer, n.Places))
 	}
 	if faults := a.cfg.Runtime.Faults(); len(faults) > 0 {
 		for _, name := range slices.Sorted(maps.Keys(faults)) {

@@ -22,6 +22,8 @@ const (
 	Own      = "own"      // a task that owns its network namespace has cut itself off
 	Path     = "path"     // packets between two nodes are lost
 	MTU      = "mtu"      // long packets between two nodes are lost
+
+	Conntrack = "conntrack" // a table of connections is full, or nearly so
 )
 
 // Blocked is the finding that echoes between two nodes get no answer. ports are those that carry them.

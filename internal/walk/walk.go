@@ -364,6 +364,9 @@ func (w *walk) visit(index int) (*hop, error) {
 			}
 		}
 	}
+	if w.findsNoRoom() {
+		return nil, nil
+	}
 	if r.local {
 		if p.IIF == "" {
 			p.IIF, p.IIFIndex = "lo", 1
