@@ -212,6 +212,9 @@ func TestCausesInTurn(t *testing.T) {
 	}
 	replies := firewall("a node drops the replies", "node1", "input priority 0", "udp dport 4789 drop", "cli", "srv:80", "nft (delete|insert) rule inet fw c")
 	replies.network = "Blocked between node1 and node2"
+	// Bits 312 to 319 have the inner protocol. The regular echoes are short, and those of a trace are long.
+	lossy := blockedPath("some packets are lost", "ip saddr 172.30.0.1 ip daddr 172.30.0.2 ip length < 300 @th,312,8 1")
+	lossy.works, lossy.trace = true, "warning: .* loses packets"
 	service := func(name, flags string) []string { return []string{whoamiOn2 + "--name " + name + " " + flags} }
 	remove := func(name string) []string { return []string{"node1 shoal svc rm " + name} }
 	manager := []string{"node1"}
@@ -219,6 +222,7 @@ func TestCausesInTurn(t *testing.T) {
 		blockedPath("VXLAN is blocked on the way back", "ip saddr 172.30.0.2 ip daddr 172.30.0.1"),
 		blockedPath("VXLAN is blocked both ways", "ip saddr { 172.30.0.1, 172.30.0.2 } ip daddr { 172.30.0.1, 172.30.0.2 }"),
 		replies,
+		lossy,
 		fault{name: "a small MTU", breaks: []string{fmt.Sprintf(between, "udp dport 4789 ip length > 1300")}, mends: []string{"switch nft delete table bridge fw"},
 			from: "cli", to: "srv:80", works: true, cause: "longer than 1300 bytes", doctorOn: manager, network: "Long packets are lost between"},
 		firewall("a forward chain drops", "node2", "forward priority 0; policy drop", "counter", "node1", "node2:8080", "inet fw"),

@@ -22,6 +22,7 @@ const (
 	Own      = "own"      // a task that owns its network namespace has cut itself off
 	Path     = "path"     // packets between two nodes are lost
 	MTU      = "mtu"      // long packets between two nodes are lost
+	Loss     = "loss"     // some packets between two nodes are lost
 
 	Conntrack = "conntrack" // a table of connections is full, or nearly so
 )
@@ -30,4 +31,10 @@ const (
 func Blocked(from, to, ports string) *Finding {
 	return &Finding{Kind: Path, Message: fmt.Sprintf("the overlay network (%s) between %s and %s is blocked", ports, from, to),
 		Hint: fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", ports)}
+}
+
+// Lossy is the finding that an echo between two nodes got an answer, while the regular ones get none.
+func Lossy(from, to, ports string) *Finding {
+	return &Finding{Kind: Loss, Message: fmt.Sprintf("the overlay network (%s) between %s and %s loses packets, or was blocked until a moment ago", ports, from, to),
+		Hint: "if this stays, check the links and the rate limits between these nodes"}
 }

@@ -265,7 +265,7 @@ func (e *evaluation) rule(c *KernelChain, r *KernelRule) (v verdict, err error) 
 		has := func(words ...string) bool {
 			return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })
 		}
-		if rule := fmt.Sprintf("table %s, chain %s: %s", e.table, c.Name, text); has("drop", "reject") {
+		if rule := fmt.Sprintf("table %s, chain %s: %s", e.table, c.Name, text); has("drop", "reject", "queue") {
 			e.d.Doubts = append(e.d.Doubts, rule)
 		} else if has("accept", "return", "jump", "goto") {
 			e.spares = append(e.spares, rule)
