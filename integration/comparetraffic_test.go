@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 )
 
 // onOneCPU runs a sender that stays on its CPU. Packets of one that moves can overtake each other on any path.
@@ -378,6 +379,9 @@ func (w *twin) flows() (flows []*twinFlow, end func(), err error) {
 func (p twins) compareDatagrams() {
 	before := map[*twin]int{}
 	for _, w := range []*twin{p.on, p.off} {
+		if nltest.HasCards() {
+			defer w.keepOrder()()
+		}
 		before[w] = w.forwarded()
 		// Bits 312 to 319 have the inner protocol.
 		w.shell(w.hosts[0], countRule("ip", "postrouting", `udp dport 4789 @th,312,8 17 meta priority "0:6"`))

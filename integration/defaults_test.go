@@ -30,6 +30,18 @@ type usual struct {
 	vips     []netip.Addr    // IPv4, then IPv6
 }
 
+// keepOrder gives a guest's cards a plain queue. Their default one, fq_codel, takes fragments for another
+// flow, so whole datagrams overtake them.
+func (s site) keepOrder() (undo func()) {
+	each := func(verb, qdisc string) {
+		for _, n := range s.Nodes() {
+			s.ok(n.Name, "sh -ec 'tc qdisc %[1]s dev eth0 root %[2]s; tc -n shoal-%[3]s-underlay qdisc %[1]s dev %[4]s root %[2]s'", verb, qdisc, s.Name, n.Name)
+		}
+	}
+	each("replace", "pfifo")
+	return func() { each("del", "") }
+}
+
 // TestDefaults: on Debian's kernels, agents choose IPVS and the parts of the fast path that the kernel
 // has. With these, every way to a service carries data intact, and follows replicas that end.
 func TestDefaults(t *testing.T) {
@@ -37,10 +49,7 @@ func TestDefaults(t *testing.T) {
 		t.Skip("needs a guest with virtio-net cards: runs in make test-kernels")
 	}
 	u := usual{site: own(t, "usual", lab.Options{Nodes: 2, IP: lab.Dual}), replicas: map[string]task{}}
-	// The default qdisc, fq_codel, takes fragments for another flow, so whole datagrams overtake them.
-	for _, n := range u.Nodes() {
-		u.ok(n.Name, "sh -ec 'tc qdisc replace dev eth0 root pfifo; tc -n %s qdisc replace dev %s root pfifo'", u.outsideNetns(), n.Name)
-	}
+	u.keepOrder()
 	u.ok("node1", "shoal net create --subnet 10.7.0.0/24 --subnet fd00:7::/64 app")
 	u.whoami("web", 2, "--network app -p 7001:7000 -p 7001:7000/udp -p published=7002,target=7000,nat=true -p published=7002,target=7000,protocol=udp,nat=true -p 9000:9000 -p 9000:9000/udp")
 	u.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")
