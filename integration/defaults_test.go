@@ -35,7 +35,7 @@ type usual struct {
 func (s site) keepOrder() (undo func()) {
 	each := func(verb, qdisc string) {
 		for _, n := range s.Nodes() {
-			s.ok(n.Name, "sh -ec 'tc qdisc %[1]s dev eth0 root %[2]s; tc -n shoal-%[3]s-underlay qdisc %[1]s dev %[4]s root %[2]s'", verb, qdisc, s.Name, n.Name)
+			s.ok(n.Name, "sh -ec 'tc qdisc %[1]s dev eth0 root %[2]s; tc -n %[3]s qdisc %[1]s dev %[4]s root %[2]s'", verb, qdisc, s.outsideNetns(), n.Name)
 		}
 	}
 	each("replace", "pfifo")
@@ -86,7 +86,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-func (u usual) outsideNetns() string { return "shoal-" + u.Name + "-underlay" }
+func (s site) outsideNetns() string { return "shoal-" + s.Name + "-underlay" }
 
 func (u usual) netnsOf(t task) string {
 	u.Helper()

@@ -84,7 +84,7 @@ func foreignTables() ([]*nft.Table, use, error) {
 	all, err := nft.ReadAll()
 	var u use
 	return slices.DeleteFunc(all, func(t *nft.Table) bool {
-		if !strings.HasPrefix(t.Name, "shoal") {
+		if !t.Ours() {
 			return t.Dormant
 		}
 		peers := t.Sets[reserved.SetPeers]

@@ -1,7 +1,6 @@
 package nft
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -49,9 +48,7 @@ func (k *Rules) atDevice(point, device string) (out []place) {
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b place) int {
-		return cmp.Or(cmp.Compare(a.c.Prio, b.c.Prio), strings.Compare(a.t.Name+" "+a.c.Name, b.t.Name+" "+b.c.Name))
-	})
+	slices.SortFunc(out, byPriority)
 	return out
 }
 

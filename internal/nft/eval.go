@@ -63,7 +63,7 @@ func ReadRules() (*Rules, error) {
 func (k *Rules) Split() (ours, others *Rules) {
 	ours, others = &Rules{elems: k.elems}, &Rules{elems: k.elems}
 	for _, t := range k.tables {
-		if strings.HasPrefix(t.Name, "shoal") {
+		if t.Ours() {
 			ours.tables = append(ours.tables, t)
 		} else {
 			others.tables = append(others.tables, t)
@@ -75,6 +75,11 @@ func (k *Rules) Split() (ours, others *Rules) {
 type place struct {
 	t *Table
 	c *KernelChain
+}
+
+// byPriority orders chains by their priorities, and then by their names.
+func byPriority(a, b place) int {
+	return cmp.Or(cmp.Compare(a.c.Prio, b.c.Prio), strings.Compare(a.t.Name+" "+a.c.Name, b.t.Name+" "+b.c.Name))
 }
 
 // at lists the chains of a hook in the order of the kernel. It calls those of type nat
@@ -102,9 +107,7 @@ func (k *Rules) at(point string, v6 bool) []place {
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b place) int {
-		return cmp.Or(cmp.Compare(prio(a.c), prio(b.c)), cmp.Compare(a.c.Prio, b.c.Prio), strings.Compare(a.t.Name+" "+a.c.Name, b.t.Name+" "+b.c.Name))
-	})
+	slices.SortFunc(out, func(a, b place) int { return cmp.Or(cmp.Compare(prio(a.c), prio(b.c)), byPriority(a, b)) })
 	return out
 }
 

@@ -17,6 +17,9 @@ func (t *Table) before(c *KernelChain, handle uint64) fwrule.Place {
 	return fwrule.Place{Tool: t.Tool(), Table: t.String(), Chain: c.Name, Handle: handle, Position: at + 1}
 }
 
+// Ours reports whether the table is one of Shoal's.
+func (t *Table) Ours() bool { return strings.HasPrefix(t.Name, "shoal") }
+
 // Tool returns the iptables command that manages the table; "" if there is none.
 func (t *Table) Tool() string {
 	name := map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "iptables", nftables.TableFamilyIPv6: "ip6tables"}[t.Family]

@@ -3,7 +3,6 @@ package walk
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -19,7 +18,7 @@ import (
 // misses drops a packet for a published port that another program's rule has taken before Shoal's
 // could. before is the packet as it came to the hook.
 func (w *walk) misses(rules *nft.Rules, point string, d nft.Decision, before *nft.Packet) bool {
-	if w.at.Netns != "" || d.Diverted == nil || strings.Contains(d.Diverted.Table, " shoal") {
+	if w.at.Netns != "" || d.Diverted == nil || ourTable(d.Diverted.Table) {
 		return false
 	}
 	ours, _ := rules.Split()

@@ -250,7 +250,7 @@ func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 		rule += d.Rule
 	}
 	w.step(point, strings.TrimSuffix(verb, "s")+map[string]string{"drops": "ped", "rejects": "ed"}[verb], rule)
-	ours := strings.Contains(d.Table, " shoal")
+	ours := ourTable(d.Table)
 	who := "a rule in the namespace of " + w.at.Label
 	if w.at.Netns == "" {
 		who = trace.HostFirewall
@@ -272,6 +272,9 @@ func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 	}
 	return false
 }
+
+// ourTable reports whether a table, named with its family, is one of Shoal's.
+func ourTable(name string) bool { return strings.Contains(name, " shoal") }
 
 // reasons say in words why Shoal's own rules drop or reject. Their names are those of
 // overlay/vxlan's counters.
