@@ -158,7 +158,8 @@ func (w world) connect(to string) (client, server *net.TCPConn) {
 	if err != nil {
 		w.Fatal(err)
 	}
-	defer l.Close()
+	// The listener keeps its port from later calls: a second connection to one port may be a visit.
+	w.Cleanup(func() { _ = l.Close() })
 	client, server, err = w.dial(net.Dialer{Deadline: time.Now().Add(time.Minute)}, to, l.(*net.TCPListener))
 	if err != nil {
 		w.Fatalf("connect to %s: %v", to, err)
