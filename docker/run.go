@@ -77,10 +77,8 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 	if c.Tty && !slices.ContainsFunc(c.Env, func(e string) bool { return strings.HasPrefix(e, "TERM=") }) {
 		t.Env = append([]string{"TERM=xterm"}, t.Env...)
 	}
-	if s := c.StopTimeout; s != nil && *s > 0 {
-		t.StopGrace = time.Duration(*s) * time.Second
-	} else if s != nil && *s == 0 {
-		t.StopGrace = time.Millisecond
+	if s := c.StopTimeout; s != nil && *s >= 0 {
+		t.StopGrace = spec.ExplicitDuration(time.Duration(*s) * time.Second)
 	}
 	if err := refuseHost(h, warn); err != nil {
 		return out, nil, err

@@ -211,7 +211,7 @@ func toTask(c swarm.ContainerSpec, warn func(string, ...any)) (spec.TaskSpec, er
 		return t, unsupported("isolation %s is not supported: it is for Windows only", c.Isolation)
 	}
 	if c.StopGracePeriod != nil {
-		t.StopGrace = max(c.StopGracePeriod.Truncate(time.Millisecond), time.Millisecond) // 0 is the default in Shoal, no grace here
+		t.StopGrace = spec.ExplicitDuration(*c.StopGracePeriod)
 	}
 	for _, h := range c.Hosts {
 		f := strings.Fields(h)
@@ -429,7 +429,7 @@ func setRestart(out *spec.ServiceSpec, r *swarm.RestartPolicy) {
 	if r != nil {
 		out.RestartCondition = cmp.Or(string(r.Condition), spec.RestartAny)
 		if r.Delay != nil {
-			out.RestartDelay = max(r.Delay.Truncate(time.Millisecond), time.Millisecond) // 0 is the default in Shoal, no delay here
+			out.RestartDelay = spec.ExplicitDuration(*r.Delay)
 		}
 		if r.MaxAttempts != nil {
 			out.RestartMax = clamp(*r.MaxAttempts)
