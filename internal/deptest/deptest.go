@@ -22,6 +22,7 @@ var Rules = []Rule{
 	{From: "...", To: "./cmd/...", Why: "commands are for people; what two of them need goes into a package"},
 	{From: "...", To: "./integration", Why: "it holds tests only"},
 	{From: "./spec", To: "./...", Why: "plain values: everything imports spec, spec nothing of ours"},
+	{From: "./internal/chaos/history", To: "./...", Why: "the checker shares no code with what it checks"},
 	{From: "./reconcile/...", To: "./...", Except: []string{"./reconcile/..."}, Why: "the loop knows no plane"},
 	{From: "./runtime", To: "./runtime/...", Why: "the interface does not know its implementations"},
 	{From: "./control/state", To: "./control", Why: "the state machine is pure: raft calls it, it does not call raft"},
@@ -71,6 +72,8 @@ var Rules = []Rule{
 	{From: "...", To: "github.com/cilium/ebpf", Except: []string{"./fastpath/tc"}, Why: "programs in the kernel are fastpath/tc's"},
 	{From: "...", To: "github.com/vishvananda/netlink", Except: kernel, Why: "only these packages open netlink sockets"},
 	{From: "...", To: "github.com/google/nftables", Except: kernel, Why: "only these packages open netlink sockets"},
+	{From: "...", To: "github.com/anishathalye/porcupine", Except: []string{"./internal/chaos/history"},
+		Why: "history hides porcupine"},
 	{From: "...", To: "github.com/spf13/cobra", Except: []string{"./cmd/shoal/..."}, Why: "the command line is cmd/shoal's"},
 	{From: "...", To: "testing", Why: "no test code in the binary"},
 }
