@@ -8,8 +8,6 @@ import (
 	"net"
 	"net/http"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // machineSilence is how long the other machine's kernel may be silent on a patient connection.
@@ -40,13 +38,6 @@ func (p *Peer) PatientManagers() *http.Client {
 
 // watchMachine has the kernel end a connection after machineSilence, idle or not (tcp(7)).
 func watchMachine(c *net.TCPConn) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var set error
-	err = raw.Control(func(fd uintptr) {
-		set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(machineSilence.Milliseconds()))
-	})
-	return errors.Join(err, set, c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: machineSilence / 2, Interval: time.Second}))
+	return errors.Join(setUserTimeout(c, machineSilence),
+		c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: machineSilence / 2, Interval: time.Second}))
 }

@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // Real-time signals as the C libraries number them for programs (signal(7)): the two
@@ -16,11 +14,24 @@ const (
 	sigRTMax = 64
 )
 
+// linuxSignals holds Linux's signals (signal(7)). Tasks run on Linux, so these numbers also apply where the
+// client's system has others, or none.
+var linuxSignals = map[string]syscall.Signal{
+	"SIGHUP": 1, "SIGINT": 2, "SIGQUIT": 3, "SIGILL": 4, "SIGTRAP": 5, "SIGABRT": 6, "SIGBUS": 7, "SIGFPE": 8,
+	"SIGKILL": 9, "SIGUSR1": 10, "SIGSEGV": 11, "SIGUSR2": 12, "SIGPIPE": 13, "SIGALRM": 14, "SIGTERM": 15,
+	"SIGSTKFLT": 16, "SIGCHLD": 17, "SIGCONT": 18, "SIGSTOP": 19, "SIGTSTP": 20, "SIGTTIN": 21, "SIGTTOU": 22,
+	"SIGURG": 23, "SIGXCPU": 24, "SIGXFSZ": 25, "SIGVTALRM": 26, "SIGPROF": 27, "SIGWINCH": 28, "SIGIO": 29,
+	"SIGPWR": 30, "SIGSYS": 31,
+}
+
 // otherSignals are names for signals that have another one, too (signal(7)).
-var otherSignals = map[string]syscall.Signal{"SIGIOT": unix.SIGIOT, "SIGCLD": unix.SIGCLD, "SIGPOLL": unix.SIGPOLL}
+var otherSignals = map[string]syscall.Signal{
+	"SIGIOT": linuxSignals["SIGABRT"], "SIGCLD": linuxSignals["SIGCHLD"], "SIGPOLL": linuxSignals["SIGIO"],
+}
 
 // ParseSignal reads a signal: a name as signal(7) has them, with or without SIG, in
 // capitals or small letters, also RTMIN+3 and RTMAX-2, or a number. Nothing is SIGTERM.
+// Names and numbers are those of Linux on every system.
 func ParseSignal(s string) (syscall.Signal, error) {
 	s = strings.TrimSpace(s)
 	if s == "" {
@@ -30,7 +41,7 @@ func ParseSignal(s string) (syscall.Signal, error) {
 		return syscall.Signal(n), nil
 	}
 	name := signalName(s)
-	if n := unix.SignalNum(name); n != 0 {
+	if n := linuxSignals[name]; n != 0 {
 		return n, nil
 	}
 	if n := otherSignals[name]; n != 0 {
@@ -51,7 +62,7 @@ func PlainSignal(s string) bool {
 	if !strings.HasPrefix(name, "SIG") {
 		name = "SIG" + name
 	}
-	return unix.SignalNum(name) != 0
+	return linuxSignals[name] != 0
 }
 
 func signalName(s string) string { return "SIG" + strings.TrimPrefix(strings.ToUpper(s), "SIG") }

@@ -8,8 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
 // Suffix is what the name of a file that is being written ends in. One that a
@@ -37,7 +36,7 @@ func Replace(path string, data []byte) error { return replace(path, data, false)
 func replace(path string, data []byte, sync bool) error {
 	tmp := path + Suffix
 	err := writeNew(tmp, data, sync)
-	if errors.Is(err, unix.EISDIR) && os.RemoveAll(tmp) == nil {
+	if errors.Is(err, syscall.EISDIR) && os.RemoveAll(tmp) == nil {
 		err = writeNew(tmp, data, sync)
 	}
 	if err != nil {
@@ -58,7 +57,7 @@ func replace(path string, data []byte, sync bool) error {
 func Append(path string) (*os.File, error) {
 	open := func() (*os.File, error) { return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600) }
 	f, err := open()
-	if errors.Is(err, unix.EISDIR) && PutAside(path) == nil {
+	if errors.Is(err, syscall.EISDIR) && PutAside(path) == nil {
 		return open()
 	}
 	return f, err
