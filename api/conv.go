@@ -4,6 +4,9 @@
 // Addresses and prefixes are text on the wire, durations and instants are
 // milliseconds. What comes from the wire is checked here for form only; whether
 // it makes sense is the receiver's to say.
+//
+// 'make generate' writes the functions that copy the plain fields of a service's spec: texts, numbers, durations,
+// and lists and maps of texts. This file adds the nested messages and the addresses.
 package api
 
 import (
@@ -80,7 +83,9 @@ func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 func NetworkAttachments(in []spec.NetworkAttachment) []*shoalv1.NetworkAttachment {
 	var out []*shoalv1.NetworkAttachment
 	for _, a := range in {
-		out = append(out, &shoalv1.NetworkAttachment{Network: a.Network, Aliases: a.Aliases, Addrs: texts(a.Addrs), Iface: a.Iface, Mac: a.MAC})
+		w := plainNetworkAttachment(&a)
+		w.Addrs = texts(a.Addrs)
+		out = append(out, w)
 	}
 	return out
 }
@@ -88,31 +93,31 @@ func NetworkAttachments(in []spec.NetworkAttachment) []*shoalv1.NetworkAttachmen
 // ToNetworkAttachments is the inverse of NetworkAttachments.
 func ToNetworkAttachments(in []*shoalv1.NetworkAttachment) ([]spec.NetworkAttachment, error) {
 	var out []spec.NetworkAttachment
-	for _, a := range in {
-		addrs, err := Addrs("address on network "+a.GetNetwork(), a.GetAddrs())
-		if err != nil {
+	for _, w := range in {
+		a := toPlainNetworkAttachment(w)
+		var err error
+		if a.Addrs, err = Addrs("address on network "+a.Network, w.GetAddrs()); err != nil {
 			return nil, err
 		}
-		out = append(out, spec.NetworkAttachment{Network: a.GetNetwork(), Aliases: a.GetAliases(), Addrs: addrs, Iface: a.GetIface(), MAC: a.GetMac()})
+		out = append(out, a)
 	}
 	return out, nil
 }
 
 // TaskSpec is t on the wire.
 func TaskSpec(t spec.TaskSpec) *shoalv1.TaskSpec {
-	return &shoalv1.TaskSpec{Command: t.Command, Env: t.Env, Dir: t.Dir, User: t.User, Hostname: t.Hostname, Labels: t.Labels,
-		StopSignal: t.StopSignal, StopGraceMs: t.StopGrace.Milliseconds(),
-		Dns: texts(t.DNS), DnsSearch: t.DNSSearch, DnsOptions: t.DNSOptions, ExtraHosts: t.ExtraHosts, Links: t.Links, Expose: t.Expose,
-		Health: HealthCheck(t.Health), Container: Container(t.Container), Resources: Resources(t.Resources),
-		Secrets: blobRefs(t.Secrets), Configs: blobRefs(t.Configs),
-		Attach: t.Attach, Stdin: t.Stdin, Tty: t.TTY, AutoRemove: t.AutoRemove, Restart: t.Restart, Log: LogConfig(t.Log), NetworkOf: t.NetworkOf, Owner: owner(t.Owner)}
+	out := plainTaskSpec(&t)
+	out.Dns, out.Health, out.Log, out.Owner = texts(t.DNS), HealthCheck(t.Health), LogConfig(t.Log), owner(t.Owner)
+	out.Container, out.Resources = Container(t.Container), Resources(t.Resources)
+	out.Secrets, out.Configs = blobRefs(t.Secrets), blobRefs(t.Configs)
+	return out
 }
 
 func owner(o spec.Owner) *shoalv1.Owner {
 	if !o.Foreign() {
 		return nil
 	}
-	return &shoalv1.Owner{Kind: o.Kind, Id: o.ID, Netns: o.Netns}
+	return plainOwner(&o)
 }
 
 // LogConfig is c on the wire.
@@ -120,12 +125,12 @@ func LogConfig(c spec.LogConfig) *shoalv1.LogConfig {
 	if c == (spec.LogConfig{}) {
 		return nil
 	}
-	return &shoalv1.LogConfig{Driver: c.Driver, Size: c.Size, Files: int32(c.Files)}
+	return plainLogConfig(&c)
 }
 
 // ToLogConfig is the inverse of LogConfig.
 func ToLogConfig(c *shoalv1.LogConfig) spec.LogConfig {
-	return spec.LogConfig{Driver: c.GetDriver(), Size: c.GetSize(), Files: int(c.GetFiles())}
+	return toPlainLogConfig(c)
 }
 
 // HealthCheck is h on the wire.
@@ -133,8 +138,7 @@ func HealthCheck(h *spec.HealthCheck) *shoalv1.HealthCheck {
 	if h == nil {
 		return nil
 	}
-	return &shoalv1.HealthCheck{Command: h.Command, IntervalMs: h.Interval.Milliseconds(), TimeoutMs: h.Timeout.Milliseconds(),
-		StartPeriodMs: h.StartPeriod.Milliseconds(), StartIntervalMs: h.StartInterval.Milliseconds(), Retries: int32(h.Retries), Exec: h.Exec, Disabled: h.Disabled}
+	return plainHealthCheck(h)
 }
 
 // ToHealthCheck is the inverse of HealthCheck.
@@ -142,21 +146,19 @@ func ToHealthCheck(h *shoalv1.HealthCheck) *spec.HealthCheck {
 	if h == nil {
 		return nil
 	}
-	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-	return &spec.HealthCheck{Command: h.GetCommand(), Interval: ms(h.GetIntervalMs()), Timeout: ms(h.GetTimeoutMs()),
-		StartPeriod: ms(h.GetStartPeriodMs()), StartInterval: ms(h.GetStartIntervalMs()), Retries: int(h.GetRetries()), Exec: h.GetExec(), Disabled: h.GetDisabled()}
+	return new(toPlainHealthCheck(h))
 }
 
 func blobRefs(in []spec.BlobRef) (out []*shoalv1.BlobRef) {
 	for _, r := range in {
-		out = append(out, &shoalv1.BlobRef{Id: r.ID, Name: r.Name, Target: r.Target, Uid: r.UID, Gid: r.GID, Mode: r.Mode})
+		out = append(out, plainBlobRef(&r))
 	}
 	return out
 }
 
 func toBlobRefs(in []*shoalv1.BlobRef) (out []spec.BlobRef) {
 	for _, r := range in {
-		out = append(out, spec.BlobRef{ID: r.GetId(), Name: r.GetName(), Target: r.GetTarget(), UID: r.GetUid(), GID: r.GetGid(), Mode: r.GetMode()})
+		out = append(out, toPlainBlobRef(r))
 	}
 	return out
 }
@@ -179,33 +181,30 @@ func Resources(r spec.Resources) *shoalv1.Resources {
 	if r == (spec.Resources{}) {
 		return nil
 	}
-	return &shoalv1.Resources{NanoCpus: r.NanoCPUs, Memory: r.Memory, MemorySwap: r.MemorySwap, MemoryLow: r.MemoryLow, Pids: r.Pids, CpuShares: r.CPUShares,
-		CpusetCpus: r.CpusetCPUs, OomScoreAdj: int32(r.OOMScoreAdj), ReserveNanoCpus: r.ReserveNanoCPUs, ReserveMemory: r.ReserveMemory}
+	return plainResources(&r)
 }
 
 // ToResources is the inverse of Resources.
 func ToResources(r *shoalv1.Resources) spec.Resources {
-	return spec.Resources{NanoCPUs: r.GetNanoCpus(), Memory: r.GetMemory(), MemorySwap: r.GetMemorySwap(), MemoryLow: r.GetMemoryLow(), Pids: r.GetPids(), CPUShares: r.GetCpuShares(),
-		CpusetCPUs: r.GetCpusetCpus(), OOMScoreAdj: int(r.GetOomScoreAdj()), ReserveNanoCPUs: r.GetReserveNanoCpus(), ReserveMemory: r.GetReserveMemory()}
+	return toPlainResources(r)
 }
 
 // ToTaskSpec is the inverse of TaskSpec.
 func ToTaskSpec(t *shoalv1.TaskSpec) (spec.TaskSpec, error) {
-	dns, err := Addrs("DNS server", t.GetDns())
-	return spec.TaskSpec{Command: t.GetCommand(), Env: t.GetEnv(), Dir: t.GetDir(), User: t.GetUser(), Hostname: t.GetHostname(), Labels: t.GetLabels(),
-		StopSignal: t.GetStopSignal(), StopGrace: time.Duration(t.GetStopGraceMs()) * time.Millisecond,
-		DNS: dns, DNSSearch: t.GetDnsSearch(), DNSOptions: t.GetDnsOptions(), ExtraHosts: t.GetExtraHosts(), Links: t.GetLinks(), Expose: t.GetExpose(),
-		Health: ToHealthCheck(t.GetHealth()), Container: ToContainer(t.GetContainer()), Resources: ToResources(t.GetResources()),
-		Secrets: toBlobRefs(t.GetSecrets()), Configs: toBlobRefs(t.GetConfigs()),
-		Attach: t.GetAttach(), Stdin: t.GetStdin(), TTY: t.GetTty(), AutoRemove: t.GetAutoRemove(), Restart: t.GetRestart(), Log: ToLogConfig(t.GetLog()), NetworkOf: t.GetNetworkOf(),
-		Owner: spec.Owner{Kind: t.GetOwner().GetKind(), ID: t.GetOwner().GetId(), Netns: t.GetOwner().GetNetns()}}, err
+	out := toPlainTaskSpec(t)
+	out.Health, out.Log, out.Owner = ToHealthCheck(t.GetHealth()), ToLogConfig(t.GetLog()), toPlainOwner(t.GetOwner())
+	out.Container, out.Resources = ToContainer(t.GetContainer()), ToResources(t.GetResources())
+	out.Secrets, out.Configs = toBlobRefs(t.GetSecrets()), toBlobRefs(t.GetConfigs())
+	var err error
+	out.DNS, err = Addrs("DNS server", t.GetDns())
+	return out, err
 }
 
 // Ports are as on the wire.
 func Ports(in []spec.Port) []*shoalv1.Port {
 	var out []*shoalv1.Port
 	for _, p := range in {
-		w := &shoalv1.Port{Published: uint32(p.Published), Target: uint32(p.Target), Protocol: p.Protocol, Mode: p.Mode, Nat: p.NAT}
+		w := plainPort(&p)
 		if p.Addr.IsValid() {
 			w.Addr = p.Addr.String()
 		}
@@ -218,7 +217,7 @@ func Ports(in []spec.Port) []*shoalv1.Port {
 func ToPorts(in []*shoalv1.Port) ([]spec.Port, error) {
 	var out []spec.Port
 	for _, w := range in {
-		p := spec.Port{Published: uint16(w.GetPublished()), Target: uint16(w.GetTarget()), Protocol: w.GetProtocol(), Mode: w.GetMode(), NAT: w.GetNat()}
+		p := toPlainPort(w)
 		if w.GetPublished() > 65535 || w.GetTarget() > 65535 {
 			return nil, fmt.Errorf("published port %d to %d: use 1 to 65535", w.GetPublished(), w.GetTarget())
 		}
@@ -236,33 +235,26 @@ func ToPorts(in []*shoalv1.Port) ([]spec.Port, error) {
 
 // ServiceSpec is s on the wire.
 func ServiceSpec(s spec.ServiceSpec) *shoalv1.ServiceSpec {
-	return &shoalv1.ServiceSpec{Name: s.Name, Labels: s.Labels, Replicas: int32(s.Replicas), EndpointMode: s.EndpointMode,
-		Networks: NetworkAttachments(s.Networks), Constraints: s.Constraints, Task: TaskSpec(s.Task),
-		RestartDelayMs: s.RestartDelay.Milliseconds(), RestartMax: int32(s.RestartMax), Ports: Ports(s.Ports), ListenTimeoutMs: s.ListenTimeout.Milliseconds(),
-		Update: UpdateConfig(s.Update), Rollback: UpdateConfig(s.Rollback), ForceUpdate: s.ForceUpdate,
-		Mode: s.Mode, Spread: s.Spread, MaxPerNode: int32(s.MaxPerNode), RestartCondition: s.RestartCondition, RestartWindowMs: s.RestartWindow.Milliseconds(), MaxConcurrent: int32(s.MaxConcurrent), Docker: s.Docker, Platforms: s.Platforms,
-		AllowFrom: s.AllowFrom, AllowTo: s.AllowTo, Attach: s.Attach, OnMissingVolume: s.OnMissingVolume,
-		Balance: Balance(s.Balance)}
+	out := plainServiceSpec(&s)
+	out.Networks, out.Task, out.Ports = NetworkAttachments(s.Networks), TaskSpec(s.Task), Ports(s.Ports)
+	out.Update, out.Rollback, out.Balance = UpdateConfig(s.Update), UpdateConfig(s.Rollback), Balance(s.Balance)
+	return out
 }
 
 // ToServiceSpec is the inverse of ServiceSpec.
 func ToServiceSpec(s *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
-	nets, err := ToNetworkAttachments(s.GetNetworks())
-	if err != nil {
+	out := toPlainServiceSpec(s)
+	out.Update, out.Rollback = ToUpdateConfig(s.GetUpdate()), ToUpdateConfig(s.GetRollback())
+	out.Balance = ToBalance(s.GetBalance())
+	var err error
+	if out.Networks, err = ToNetworkAttachments(s.GetNetworks()); err != nil {
 		return spec.ServiceSpec{}, err
 	}
-	task, err := ToTaskSpec(s.GetTask())
-	if err != nil {
+	if out.Task, err = ToTaskSpec(s.GetTask()); err != nil {
 		return spec.ServiceSpec{}, err
 	}
-	ports, err := ToPorts(s.GetPorts())
-	return spec.ServiceSpec{Name: s.GetName(), Labels: s.GetLabels(), Replicas: int(s.GetReplicas()), EndpointMode: s.GetEndpointMode(),
-		Networks: nets, Constraints: s.GetConstraints(), Task: task, Ports: ports,
-		RestartDelay: time.Duration(s.GetRestartDelayMs()) * time.Millisecond, RestartMax: int(s.GetRestartMax()), ListenTimeout: time.Duration(s.GetListenTimeoutMs()) * time.Millisecond,
-		Update: ToUpdateConfig(s.GetUpdate()), Rollback: ToUpdateConfig(s.GetRollback()), ForceUpdate: s.GetForceUpdate(),
-		Mode: s.GetMode(), Spread: s.GetSpread(), MaxPerNode: int(s.GetMaxPerNode()), RestartCondition: s.GetRestartCondition(), RestartWindow: time.Duration(s.GetRestartWindowMs()) * time.Millisecond, MaxConcurrent: int(s.GetMaxConcurrent()), Docker: s.GetDocker(), Platforms: s.GetPlatforms(),
-		AllowFrom: s.GetAllowFrom(), AllowTo: s.GetAllowTo(), Attach: s.GetAttach(), OnMissingVolume: s.GetOnMissingVolume(),
-		Balance: ToBalance(s.GetBalance())}, err
+	out.Ports, err = ToPorts(s.GetPorts())
+	return out, err
 }
 
 // Balance is b on the wire.
@@ -270,12 +262,12 @@ func Balance(b spec.Balance) *shoalv1.Balance {
 	if b.IsZero() {
 		return nil
 	}
-	return &shoalv1.Balance{Mode: b.Mode, AffinityMs: b.Affinity.Milliseconds(), Weight: b.Weight, Prefer: b.Prefer}
+	return plainBalance(&b)
 }
 
 // ToBalance is the inverse of Balance.
 func ToBalance(b *shoalv1.Balance) spec.Balance {
-	return spec.Balance{Mode: b.GetMode(), Affinity: time.Duration(b.GetAffinityMs()) * time.Millisecond, Weight: b.GetWeight(), Prefer: b.GetPrefer()}
+	return toPlainBalance(b)
 }
 
 // UpdateConfig is u on the wire.
@@ -283,8 +275,7 @@ func UpdateConfig(u *spec.UpdateConfig) *shoalv1.UpdateConfig {
 	if u == nil {
 		return nil
 	}
-	return &shoalv1.UpdateConfig{Parallelism: int32(u.Parallelism), DelayMs: u.Delay.Milliseconds(), MonitorMs: u.Monitor.Milliseconds(),
-		MaxFailureRatio: u.MaxFailureRatio, FailureAction: u.FailureAction, Order: u.Order, Overlap: u.Overlap}
+	return plainUpdateConfig(u)
 }
 
 // ToUpdateConfig is the inverse of UpdateConfig.
@@ -292,9 +283,7 @@ func ToUpdateConfig(u *shoalv1.UpdateConfig) *spec.UpdateConfig {
 	if u == nil {
 		return nil
 	}
-	return &spec.UpdateConfig{Parallelism: int(u.GetParallelism()), Delay: time.Duration(u.GetDelayMs()) * time.Millisecond,
-		Monitor: time.Duration(u.GetMonitorMs()) * time.Millisecond, MaxFailureRatio: u.GetMaxFailureRatio(),
-		FailureAction: u.GetFailureAction(), Order: u.GetOrder(), Overlap: u.GetOverlap()}
+	return new(toPlainUpdateConfig(u))
 }
 
 // ToUpdateStatus is u as it came; nil of none.
@@ -461,26 +450,18 @@ func Container(c spec.Container) *shoalv1.Container {
 	if c.Image == "" {
 		return nil
 	}
-	out := &shoalv1.Container{Image: c.Image, Entrypoint: c.Entrypoint, Pull: c.Pull, RegistryAuth: c.RegistryAuth, ReadOnly: c.ReadOnly,
-		Privileged: c.Privileged, CapAdd: c.CapAdd, CapDrop: c.CapDrop, SecurityOpt: c.SecurityOpt, Devices: c.Devices, ShmSize: c.ShmSize,
-		Ulimits: c.Ulimits, Sysctls: c.Sysctls, Groups: c.Groups, Init: c.Init, HostNamespaces: c.HostNamespaces}
+	out := plainContainer(&c)
 	for _, m := range c.Mounts {
-		out.Mounts = append(out.Mounts, &shoalv1.Mount{Type: m.Type, Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly, NoCopy: m.NoCopy,
-			Propagation: m.Propagation, CreateSource: m.CreateSrc, Size: m.Size, Mode: m.Mode, Options: m.Options, Driver: m.Driver, Labels: m.Labels,
-			DriverOpts: m.DriverOpts, Subpath: m.Subpath, Recursive: m.Recursive})
+		out.Mounts = append(out.Mounts, plainMount(&m))
 	}
 	return out
 }
 
 // ToContainer is the inverse of Container.
 func ToContainer(c *shoalv1.Container) spec.Container {
-	out := spec.Container{Image: c.GetImage(), Entrypoint: c.GetEntrypoint(), Pull: c.GetPull(), RegistryAuth: c.GetRegistryAuth(), ReadOnly: c.GetReadOnly(),
-		Privileged: c.GetPrivileged(), CapAdd: c.GetCapAdd(), CapDrop: c.GetCapDrop(), SecurityOpt: c.GetSecurityOpt(), Devices: c.GetDevices(), ShmSize: c.GetShmSize(),
-		Ulimits: c.GetUlimits(), Sysctls: c.GetSysctls(), Groups: c.GetGroups(), Init: c.GetInit(), HostNamespaces: c.GetHostNamespaces()}
+	out := toPlainContainer(c)
 	for _, m := range c.GetMounts() {
-		out.Mounts = append(out.Mounts, spec.Mount{Type: m.GetType(), Source: m.GetSource(), Target: m.GetTarget(), ReadOnly: m.GetReadOnly(), NoCopy: m.GetNoCopy(),
-			Propagation: m.GetPropagation(), CreateSrc: m.GetCreateSource(), Size: m.GetSize(), Mode: m.GetMode(), Options: m.GetOptions(), Driver: m.GetDriver(), Labels: m.GetLabels(),
-			DriverOpts: m.GetDriverOpts(), Subpath: m.GetSubpath(), Recursive: m.GetRecursive()})
+		out.Mounts = append(out.Mounts, toPlainMount(m))
 	}
 	return out
 }

@@ -4,7 +4,9 @@
 //
 //	go run ./internal/tools/genproto api shoal/v1/shoal.proto
 //
-// The first argument is the import root, where the output goes too.
+// The first argument is the import root, where the output goes too. Genproto
+// also writes the code that copies a service's settings between package spec and
+// the messages.
 package main
 
 import (
@@ -33,14 +35,15 @@ func main() {
 	}
 }
 
-func run(root string, files []string) error {
+// compile returns the request for the plugins.
+func compile(root string, files []string) (*pluginpb.CodeGeneratorRequest, error) {
 	c := protocompile.Compiler{
 		Resolver:       &protocompile.SourceResolver{ImportPaths: []string{root}},
 		SourceInfoMode: protocompile.SourceInfoStandard,
 	}
 	compiled, err := c.Compile(context.Background(), files...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req := &pluginpb.CodeGeneratorRequest{FileToGenerate: files, Parameter: proto.String("paths=source_relative")}
 	seen := map[string]bool{}
@@ -59,6 +62,18 @@ func run(root string, files []string) error {
 	}
 	for _, f := range compiled {
 		add(protoutil.ProtoFromFileDescriptor(f))
+	}
+	return req, nil
+}
+
+func run(root string, files []string) error {
+	req, err := compile(root, files)
+	if err != nil {
+		return err
+	}
+	code, err := settings(req)
+	if err != nil {
+		return err
 	}
 	in, err := proto.Marshal(req)
 	if err != nil {
@@ -88,5 +103,5 @@ func run(root string, files []string) error {
 			}
 		}
 	}
-	return nil
+	return os.WriteFile(filepath.Join(root, settingsFile), code, 0o644)
 }
