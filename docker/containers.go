@@ -129,6 +129,11 @@ func ContainerInspect(w *shoalv1.Task, services client.Names, nets Networks) (co
 	if err != nil {
 		return container.InspectResponse{}, err
 	}
+	return containerOf(w, t, services, nets), nil
+}
+
+// containerOf is ContainerInspect for a message w that has been read as t.
+func containerOf(w *shoalv1.Task, t spec.Task, services client.Names, nets Networks) container.InspectResponse {
 	status := ContainerState(w)
 	state := &container.State{Status: container.ContainerState(status), Running: status == "running" || status == "paused", Paused: status == "paused", Pid: max(t.Status.PID, 0), ExitCode: t.Status.ExitCode, OOMKilled: strings.Contains(t.Status.Message, "out of memory"),
 		StartedAt: Time(t.Created), FinishedAt: Time(0)}
@@ -148,9 +153,12 @@ func ContainerInspect(w *shoalv1.Task, services client.Names, nets Networks) (co
 			ShmSize: ts.ShmSize, OomScoreAdj: r.OOMScoreAdj, Sysctls: ts.Sysctls,
 			PidMode: container.PidMode(hostOr(ts, spec.PIDNamespace, "")), IpcMode: container.IpcMode(hostOr(ts, spec.IPCNamespace, "private")), UTSMode: container.UTSMode(hostOr(ts, spec.UTSNamespace, ""))},
 		NetworkSettings: &container.NetworkSettings{Ports: network.PortMap{}, Networks: endpoints(t, nets)}}
-	out.HostConfig.NanoCPUs, out.HostConfig.Memory, out.HostConfig.MemorySwap, out.HostConfig.CPUShares = r.NanoCPUs, r.Memory, r.MemorySwap, r.CPUShares
-	pids := r.PidsLimit()
-	out.HostConfig.PidsLimit = &pids
+	h := out.HostConfig
+	h.Resources, h.GroupAdd = hostResources(ts), ts.Groups
+	h.DNS, h.DNSSearch, h.DNSOptions = ts.DNS, ts.DNSSearch, ts.DNSOptions
+	if ts.Init {
+		h.Init = &ts.Init
+	}
 	if args := append(append([]string{}, ts.Entrypoint...), ts.Command...); len(args) > 0 {
 		out.Path, out.Args = args[0], args[1:]
 	}
@@ -164,7 +172,21 @@ func ContainerInspect(w *shoalv1.Task, services client.Names, nets Networks) (co
 		}
 	}
 	out.HostConfig.PortBindings = out.NetworkSettings.Ports
-	return out, nil
+	return out
+}
+
+// hostResources is the inverse of setHostResources.
+func hostResources(t spec.TaskSpec) container.Resources {
+	r := t.Resources
+	out := container.Resources{NanoCPUs: r.NanoCPUs, CPUShares: r.CPUShares, CpusetCpus: r.CpusetCPUs, Memory: r.Memory,
+		MemorySwap: r.MemorySwap, MemoryReservation: r.MemoryLow, PidsLimit: new(r.PidsLimit()), Ulimits: ulimits(t.Ulimits)}
+	for _, d := range t.Devices {
+		if host, inside, permissions, err := spec.ParseDevice(d); err == nil {
+			out.Devices = append(out.Devices,
+				container.DeviceMapping{PathOnHost: host, PathInContainer: inside, CgroupPermissions: permissions})
+		}
+	}
+	return out
 }
 
 // hostOr is the mode of a namespace that a container may have from its node.

@@ -59,6 +59,10 @@ func Service(w *shoalv1.Service, nets Networks) (swarm.Service, error) {
 	if err != nil {
 		return swarm.Service{}, err
 	}
+	return serviceOf(s, w.Revision, nets), nil
+}
+
+func serviceOf(s spec.Service, revision uint64, nets Networks) swarm.Service {
 	out := swarm.Service{ID: s.ID, Meta: meta(s.Version, s.Created, 0), Spec: shown(s.Spec)}
 	if s.Previous != nil {
 		p := shown(*s.Previous)
@@ -82,9 +86,9 @@ func Service(w *shoalv1.Service, nets Networks) (swarm.Service, error) {
 		}
 	}
 	if s.Spec.Job() {
-		out.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: w.Revision}, LastExecution: out.UpdatedAt}
+		out.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: revision}, LastExecution: out.UpdatedAt}
 	}
-	return out, nil
+	return out
 }
 
 // ServiceStatus is how many tasks a service has, for those who ask for it.
@@ -114,6 +118,11 @@ func Task(w *shoalv1.Task, of *shoalv1.Service, nets Networks) (swarm.Task, erro
 	if err != nil {
 		return swarm.Task{}, err
 	}
+	return taskOf(w, t, of, nets), nil
+}
+
+// taskOf is Task for a message w that has been read as t.
+func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) swarm.Task {
 	out := swarm.Task{ID: t.ID, Meta: meta(t.Version, t.Created, t.Status.At), Annotations: swarm.Annotations{Name: t.Name, Labels: map[string]string{}}, Spec: taskSpec(t.Spec),
 		ServiceID: t.Service, Slot: t.Slot, NodeID: t.Node, DesiredState: swarm.TaskState(t.Desired), Volumes: []swarm.VolumeAttachment{}}
 	mode := spec.ServiceSpec{Mode: of.GetSpec().GetMode()}
@@ -151,7 +160,7 @@ func Task(w *shoalv1.Task, of *shoalv1.Service, nets Networks) (swarm.Task, erro
 		out.NetworksAttachments = append(out.NetworksAttachments, at)
 		out.Spec.Networks = append(out.Spec.Networks, swarm.NetworkAttachmentConfig{Target: a.Network, Aliases: a.Aliases})
 	}
-	return out, nil
+	return out
 }
 
 // Node is a node as Docker's API has it.

@@ -164,11 +164,7 @@ func setHostResources(t *spec.TaskSpec, r container.Resources) error {
 		}
 		t.Resources.NanoCPUs = r.CPUQuota * 1e9 / cmp.Or(max(r.CPUPeriod, 0), 100000)
 	}
-	for _, u := range r.Ulimits {
-		if u != nil {
-			t.Ulimits = append(t.Ulimits, fmt.Sprintf("%s=%d:%d", u.Name, max(u.Soft, -1), max(u.Hard, -1)))
-		}
-	}
+	t.Ulimits = toUlimits(r.Ulimits)
 	for _, d := range r.Devices {
 		t.Devices = append(t.Devices, strings.TrimSuffix(d.PathOnHost+":"+cmp.Or(d.PathInContainer, d.PathOnHost)+":"+cmp.Or(d.CgroupPermissions, "rwm"), ":"))
 	}

@@ -227,11 +227,7 @@ func toTask(c swarm.ContainerSpec, warn func(string, ...any)) (spec.TaskSpec, er
 		t.DNS, t.DNSSearch, t.DNSOptions = d.Nameservers, d.Search, d.Options
 	}
 	t.CapAdd, t.CapDrop = without(c.CapabilityAdd, "CAP_"), without(c.CapabilityDrop, "CAP_")
-	for _, u := range c.Ulimits {
-		if u != nil {
-			t.Ulimits = append(t.Ulimits, fmt.Sprintf("%s=%d:%d", u.Name, max(u.Soft, -1), max(u.Hard, -1)))
-		}
-	}
+	t.Ulimits = toUlimits(c.Ulimits)
 	var err error
 	if t.SecurityOpt, err = toSecurity(c.Privileges); err != nil {
 		return t, err
@@ -560,11 +556,7 @@ func taskSpec(t spec.TaskSpec) swarm.TaskSpec {
 	if len(t.DNS)+len(t.DNSSearch)+len(t.DNSOptions) > 0 {
 		c.DNSConfig = &swarm.DNSConfig{Nameservers: t.DNS, Search: t.DNSSearch, Options: t.DNSOptions}
 	}
-	for _, u := range t.Ulimits {
-		if name, soft, hard, err := spec.ParseUlimit(u); err == nil {
-			c.Ulimits = append(c.Ulimits, &container.Ulimit{Name: name, Soft: int64(soft), Hard: int64(hard)})
-		}
-	}
+	c.Ulimits = ulimits(t.Ulimits)
 	for _, m := range t.Mounts {
 		c.Mounts = append(c.Mounts, mountOf(m))
 	}
@@ -588,7 +580,29 @@ func taskSpec(t spec.TaskSpec) swarm.TaskSpec {
 	}
 	out := swarm.TaskSpec{ContainerSpec: c, Resources: res, Runtime: swarm.RuntimeContainer}
 	if t.Log != (spec.LogConfig{}) {
-		out.LogDriver = &swarm.Driver{Name: cmp.Or(t.Log.Driver, "json-file"), Options: t.Log.Options()}
+		out.LogDriver = logDriver(t.Log)
+	}
+	return out
+}
+
+func logDriver(c spec.LogConfig) *swarm.Driver {
+	return &swarm.Driver{Name: cmp.Or(c.Driver, "json-file"), Options: c.Options()}
+}
+
+func ulimits(in []string) (out []*container.Ulimit) {
+	for _, u := range in {
+		if name, soft, hard, err := spec.ParseUlimit(u); err == nil {
+			out = append(out, &container.Ulimit{Name: name, Soft: int64(soft), Hard: int64(hard)})
+		}
+	}
+	return out
+}
+
+func toUlimits(in []*container.Ulimit) (out []string) {
+	for _, u := range in {
+		if u != nil {
+			out = append(out, fmt.Sprintf("%s=%d:%d", u.Name, max(u.Soft, -1), max(u.Hard, -1)))
+		}
 	}
 	return out
 }

@@ -4,12 +4,14 @@ package docker
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
-	"slices"
+	"maps"
+	"reflect"
 	"strings"
 	"time"
 
 	units "github.com/docker/go-units"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -20,6 +22,9 @@ import (
 // Object is one of Docker's objects, by the names that its fields have in templates of
 // people's scripts (API v1.44). The views of this file have every field that such a
 // template may ask for, whether it is empty or not.
+//
+// A view is derived from the typed object that Docker's API returns, so a new field needs no line here. Some fields
+// show Shoal's own value instead of the API's, and scripts rely on that.
 type Object = map[string]any
 
 // Time is an instant in Docker's JSON; 0 is none.
@@ -30,68 +35,6 @@ func Time(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano)
 }
 
-func ports(ps []spec.Port) []Object {
-	out := []Object{}
-	for _, p := range ps {
-		out = append(out, Object{"Protocol": p.Protocol, "TargetPort": p.Target, "PublishedPort": p.Published, "PublishMode": p.Mode})
-	}
-	return out
-}
-
-func resources(r spec.Resources) Object {
-	return Object{
-		"Limits":       Object{"NanoCPUs": r.NanoCPUs, "MemoryBytes": r.Memory, "Pids": r.Pids},
-		"Reservations": Object{"NanoCPUs": r.ReserveNanoCPUs, "MemoryBytes": r.ReserveMemory},
-	}
-}
-
-func policy(p spec.UpdateConfig) Object {
-	return Object{"Parallelism": p.Parallelism, "Delay": p.Delay.Nanoseconds(), "FailureAction": p.FailureAction, "Monitor": p.Monitor.Nanoseconds(),
-		"MaxFailureRatio": p.MaxFailureRatio, "Order": p.Order}
-}
-
-func blobs(kind spec.BlobKind, refs []spec.BlobRef, image bool) []Object {
-	out := []Object{}
-	name := map[spec.BlobKind]string{spec.KindSecret: "Secret", spec.KindConfig: "Config"}[kind]
-	for _, r := range refs {
-		out = append(out, Object{name + "ID": r.ID, name + "Name": r.Name,
-			"File": Object{"Name": r.Path(kind, image), "UID": cmp.Or(r.UID, "0"), "GID": cmp.Or(r.GID, "0"), "Mode": r.FileMode()}})
-	}
-	return out
-}
-
-func mounts(ms []spec.Mount) []Object {
-	out := []Object{}
-	for _, m := range ms {
-		out = append(out, Object{"Type": m.Type, "Source": m.Source, "Target": m.Target, "ReadOnly": m.ReadOnly})
-	}
-	return out
-}
-
-func healthcheck(h *spec.HealthCheck) any {
-	if h == nil {
-		return nil
-	}
-	test := []string{"CMD-SHELL", h.Command}
-	switch {
-	case h.Disabled:
-		test = []string{"NONE"}
-	case len(h.Exec) > 0:
-		test = append([]string{"CMD"}, h.Exec...)
-	case h.Command == "":
-		test = nil // the image's
-	}
-	return Object{"Test": test, "Interval": h.Interval.Nanoseconds(), "Timeout": h.Timeout.Nanoseconds(), "StartPeriod": h.StartPeriod.Nanoseconds(), "Retries": h.Retries}
-}
-
-// healthNow is nothing, which a template can ask for, where there is no check.
-func healthNow(h string) any {
-	if h == "" {
-		return nil
-	}
-	return Object{"Status": h}
-}
-
 // orEmpty is m, and never nil: {{range}} and {{index}} work on it.
 func orEmpty(m map[string]string) map[string]string {
 	if m == nil {
@@ -100,60 +43,44 @@ func orEmpty(m map[string]string) map[string]string {
 	return m
 }
 
-func restartPolicy(s string) Object {
-	policy, most, _ := spec.ParseRestart(s)
-	return Object{"Name": cmp.Or(policy, spec.RestartNo), "MaximumRetryCount": most}
+// ownPorts gives ports the modes that they have in Shoal.
+func ownPorts(in []swarm.PortConfig, own []spec.Port) {
+	for i, p := range own {
+		in[i].PublishMode = swarm.PortConfigPublishMode(p.Mode)
+	}
 }
 
-func taskSpecView(t spec.TaskSpec) Object {
-	return Object{
-		"ContainerSpec": Object{
-			"Image": t.Image, "Labels": orEmpty(t.Labels), "Command": t.Entrypoint, "Args": t.Command, "Hostname": t.Hostname, "Env": t.Env, "Dir": t.Dir, "User": t.User,
-			"Groups": t.Groups, "StopSignal": t.StopSignal, "StopGracePeriod": t.Grace().Nanoseconds(), "Mounts": mounts(t.Mounts), "Hosts": t.ExtraHosts,
-			"DNSConfig": Object{"Nameservers": t.DNS, "Search": t.DNSSearch, "Options": t.DNSOptions},
-			"Secrets":   blobs(spec.KindSecret, t.Secrets, t.Image != ""), "Configs": blobs(spec.KindConfig, t.Configs, t.Image != ""),
-			"Healthcheck": healthcheck(t.Health), "Init": t.Init, "ReadOnly": t.ReadOnly, "CapabilityAdd": t.CapAdd, "CapabilityDrop": t.CapDrop, "Sysctls": orEmpty(t.Sysctls), "TTY": t.TTY,
-		},
-		"Resources": resources(t.Resources),
-		"LogDriver": Object{"Name": cmp.Or(t.Log.Driver, "json-file"), "Options": t.Log.Options()},
+// ownTaskSpec changes Docker's form of a task's spec to the values that views show.
+func ownTaskSpec(d *swarm.TaskSpec, t spec.TaskSpec) {
+	c := d.ContainerSpec
+	c.Hosts, c.CapabilityAdd, c.CapabilityDrop = t.ExtraHosts, t.CapAdd, t.CapDrop
+	c.DNSConfig = cmp.Or(c.DNSConfig, &swarm.DNSConfig{})
+	for i, r := range t.Secrets {
+		c.Secrets[i].File.Name = r.Path(spec.KindSecret, t.Image != "")
 	}
+	for i, r := range t.Configs {
+		c.Configs[i].File.Name = r.Path(spec.KindConfig, t.Image != "")
+	}
+	d.Resources.Limits.Pids, d.LogDriver = t.Resources.Pids, logDriver(t.Log)
+}
+
+func policyView(p spec.UpdateConfig) Object {
+	return patched(objectOf(*updateConfig(p)), Object{"MaxFailureRatio": p.MaxFailureRatio})
 }
 
 func serviceSpecView(s spec.ServiceSpec) Object {
-	t := taskSpecView(s.Task)
-	nets := []Object{}
-	for _, n := range s.Networks {
-		nets = append(nets, Object{"Target": n.Network, "Aliases": n.Aliases})
-	}
-	t["Networks"], t["ForceUpdate"] = nets, s.ForceUpdate
-	t["RestartPolicy"] = Object{"Condition": cmp.Or(s.RestartCondition, spec.RestartAny), "Delay": s.RestartDelay.Nanoseconds(), "MaxAttempts": s.RestartMax, "Window": s.RestartWindow.Nanoseconds()}
-	prefs := []Object{}
-	for _, d := range s.Spread {
-		prefs = append(prefs, Object{"Spread": Object{"SpreadDescriptor": d}})
-	}
-	t["Placement"] = Object{"Constraints": s.Constraints, "Preferences": prefs, "MaxReplicas": s.MaxPerNode}
-	mode := Object{"Replicated": Object{"Replicas": s.Replicas}}
-	switch s.Mode {
-	case spec.ModeGlobal:
-		mode = Object{"Global": Object{}}
-	case spec.ModeReplicatedJob:
-		mode = Object{"ReplicatedJob": Object{"MaxConcurrent": cmp.Or(s.MaxConcurrent, s.Replicas), "TotalCompletions": s.Replicas}}
-	case spec.ModeGlobalJob:
-		mode = Object{"GlobalJob": Object{}}
-	}
-	return Object{"Name": s.Name, "Labels": orEmpty(s.Labels), "TaskTemplate": t, "Mode": mode,
-		"UpdateConfig": policy(s.UpdatePolicy()), "RollbackConfig": policy(s.RollbackPolicy()), "Networks": nets,
-		"EndpointSpec": Object{"Mode": s.EndpointMode, "Ports": ports(s.Ports)}}
-}
-
-// withPrefix is an address with the prefix length of the subnet that it is in.
-func withPrefix(a netip.Addr, subnets []string) string {
-	for _, s := range subnets {
-		if p, err := netip.ParsePrefix(s); err == nil && p.Contains(a) {
-			return netip.PrefixFrom(a, p.Bits()).String()
-		}
-	}
-	return a.String()
+	d := serviceSpec(s)
+	ownTaskSpec(&d.TaskTemplate, s.Task)
+	ownPorts(d.EndpointSpec.Ports, s.Ports)
+	r := d.TaskTemplate.RestartPolicy
+	r.Condition = swarm.RestartPolicyCondition(cmp.Or(s.RestartCondition, spec.RestartAny))
+	r.Delay, r.Window = &s.RestartDelay, &s.RestartWindow
+	mode := objectOf(d.Mode)
+	maps.DeleteFunc(mode, func(_ string, v any) bool { return v == nil })
+	out := objectOf(d)
+	out["Mode"], out["Networks"] = mode, untyped(reflect.ValueOf(d.TaskTemplate.Networks))
+	out["UpdateConfig"], out["RollbackConfig"] = policyView(s.UpdatePolicy()), policyView(s.RollbackPolicy())
+	return patched(out, Object{"EndpointSpec": Object{"Mode": s.EndpointMode}})
 }
 
 // ServiceView is a service as Docker's templates know it. nets are the networks of its
@@ -163,31 +90,21 @@ func ServiceView(w *shoalv1.Service, nets []*shoalv1.Network) (Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	vips := []Object{}
-	for _, v := range s.VIPs {
-		for _, a := range v.Addrs {
-			i := slices.IndexFunc(nets, func(n *shoalv1.Network) bool { return n.Id == v.Network })
-			var subnets []string
-			if i >= 0 {
-				subnets = nets[i].Subnets
-			}
-			vips = append(vips, Object{"NetworkID": v.Network, "Addr": withPrefix(a, subnets)})
-		}
-	}
-	out := Object{"ID": s.ID, "Version": Object{"Index": s.Version}, "CreatedAt": Time(s.Created), "UpdatedAt": Time(s.Created), "Spec": serviceSpecView(s.Spec),
-		"Endpoint":      Object{"Spec": Object{"Mode": s.Spec.EndpointMode, "Ports": ports(s.Spec.Ports)}, "Ports": ports(s.Ports), "VirtualIPs": vips},
-		"ServiceStatus": Object{"RunningTasks": w.Running, "DesiredTasks": w.Desired},
-		"PreviousSpec":  nil, "UpdateStatus": nil} // so that {{if .UpdateStatus}} asks for it
-	if s.Previous != nil {
+	d := serviceOf(s, w.Revision, NetworksOf(nets))
+	ownPorts(d.Endpoint.Ports, s.Ports)
+	d.ServiceStatus = ServiceStatus(w)
+	own := serviceSpecView(s.Spec)
+	out := objectOf(d)
+	if out["Spec"] = own; s.Previous != nil {
 		out["PreviousSpec"] = serviceSpecView(*s.Previous)
 	}
 	if u := s.Update; u != nil {
-		out["UpdateStatus"] = Object{"State": u.State, "StartedAt": Time(u.StartedAt), "CompletedAt": Time(u.CompletedAt), "Message": u.Message}
-		if u.StartedAt > 0 {
-			out["UpdatedAt"] = Time(u.StartedAt)
-		}
+		patched(out, Object{"UpdateStatus": Object{"CompletedAt": Time(u.CompletedAt)}})
 	}
-	return out, nil
+	return patched(out, Object{
+		"Endpoint":      Object{"Spec": own["EndpointSpec"]},
+		"ServiceStatus": Object{"DesiredTasks": w.Desired},
+	}), nil
 }
 
 // Scope is where Docker says that a network of a driver is known.
@@ -205,62 +122,23 @@ func Arch(goarch string) string {
 
 // NodeView is a node as Docker's templates know it.
 func NodeView(w *shoalv1.NodeInfo) (Object, error) {
-	n, err := api.ToNode(w)
+	d, err := Node(w)
 	if err != nil {
 		return nil, err
 	}
-	os, arch, _ := strings.Cut(n.Platform, "/")
-	out := Object{"ID": n.ID, "Version": Object{"Index": n.Version}, "CreatedAt": Time(n.Created), "UpdatedAt": Time(n.Created),
-		"Spec":        Object{"Name": n.Name, "Role": n.Role, "Availability": n.Availability, "Labels": orEmpty(n.Labels)},
-		"Description": Object{"Hostname": n.Name, "Platform": Object{"OS": os, "Architecture": Arch(arch)}, "Resources": Object{"NanoCPUs": n.NanoCPUs, "MemoryBytes": n.Memory}, "Engine": Object{"EngineVersion": n.Build, "Labels": orEmpty(n.EngineLabels)}},
-		"Status":      Object{"State": n.Status, "Addr": n.Addr.String(), "Message": n.Message}}
-	if n.Role == spec.RoleManager {
-		reach := "reachable"
-		if n.Status != spec.NodeReady {
-			reach = "unreachable"
-		}
-		out["ManagerStatus"] = Object{"Leader": w.Leader, "Reachability": reach, "Addr": netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String()}
-	}
-	return out, nil
+	d.Spec.Name, d.Status.State = w.Name, swarm.NodeState(w.Status)
+	d.Description.Platform.OS, _, _ = strings.Cut(w.Platform, "/")
+	return objectOf(d), nil
 }
 
 // NetworkView is a network, with those tasks that are on it, as Docker's templates know it.
 func NetworkView(w *shoalv1.Network, tasks []*shoalv1.Task) (Object, error) {
-	n, err := api.ToNetwork(w)
+	d, err := NetworkInspect(w, tasks)
 	if err != nil {
 		return nil, err
 	}
-	cfg, six := []Object{}, false
-	for i, s := range n.Subnets {
-		c := Object{"Subnet": s.String(), "Gateway": "", "IPRange": ""}
-		if i < len(n.Gateways) {
-			c["Gateway"] = n.Gateways[i].String()
-		}
-		for _, r := range n.IPRanges {
-			if s.Contains(r.Addr()) {
-				c["IPRange"] = r.String()
-			}
-		}
-		cfg, six = append(cfg, c), six || s.Addr().Is6()
-	}
-	on := Object{}
-	for _, t := range tasks {
-		for _, a := range t.Attachments {
-			if a.Network != n.ID {
-				continue
-			}
-			c := Object{"Name": t.Name, "EndpointID": t.Id, "MacAddress": "", "IPv4Address": "", "IPv6Address": ""}
-			for _, text := range a.Addrs {
-				if ip, err := netip.ParseAddr(text); err == nil {
-					c[map[bool]string{true: "IPv4Address", false: "IPv6Address"}[ip.Is4()]] = withPrefix(ip, w.Subnets)
-				}
-			}
-			on[t.Id] = c
-		}
-	}
-	return Object{"Name": n.Name, "Id": n.ID, "Created": Time(n.Created), "Scope": Scope(n.Driver), "Driver": n.Driver, "EnableIPv4": true, "EnableIPv6": six,
-		"IPAM": Object{"Driver": "default", "Config": cfg, "Options": nil}, "Internal": n.Internal, "Attachable": !n.Unattachable, "Ingress": false, "Containers": on,
-		"Options": orEmpty(n.Options), "Labels": orEmpty(n.Labels)}, nil
+	d.Options = w.Options
+	return patched(objectOf(d), Object{"IPAM": Object{"Options": nil}}), nil
 }
 
 // ContainerState is a task's state as a container's.
@@ -311,6 +189,26 @@ func TaskView(w *shoalv1.Task, nodes, nets client.Names) (Object, error) {
 	if err != nil {
 		return nil, err
 	}
+	d, box := taskOf(w, t, nil, nil), containerOf(w, t, nil, nil)
+	ownTaskSpec(&d.Spec, t.Spec)
+	d.Status.State, d.Status.Timestamp = swarm.TaskState(t.Status.State.String()), instant(t.Status.At)
+	d.Status.Message, d.Status.Err, d.Status.ContainerStatus.PID = t.Status.Message, t.Status.Message, t.Status.PID
+	box.Image, box.Config.Labels = t.Spec.Image, t.Spec.Labels
+	box.State.Pid, box.State.Error = t.Status.PID, t.Status.Message
+	box.HostConfig.NetworkMode = container.NetworkMode(networkMode(t, nets.Of))
+	box.NetworkSettings.Networks = nil // they need the networks' subnets
+	out := objectOf(d)
+	maps.Copy(out, objectOf(box))
+	mounts, _ := out["Mounts"].([]Object)
+	for i, m := range t.Spec.Mounts {
+		mounts[i]["Target"], mounts[i]["ReadOnly"] = m.Target, m.ReadOnly
+	}
+	out["Node"] = Object{"Name": nodes[t.Node]}
+	return patched(out, attachmentsView(t, nets)), nil
+}
+
+// attachmentsView returns the fields of a task's view that describe its networks.
+func attachmentsView(t spec.Task, nets client.Names) Object {
 	on, attached, first := Object{}, []Object{}, ""
 	for _, a := range t.Attachments {
 		v4, v6 := "", ""
@@ -327,24 +225,7 @@ func TaskView(w *shoalv1.Task, nodes, nets client.Names) (Object, error) {
 		on[nets.Of(a.Network)] = Object{"NetworkID": a.Network, "EndpointID": t.ID, "IPAddress": v4, "GlobalIPv6Address": v6, "Aliases": a.Aliases}
 		attached = append(attached, Object{"Network": Object{"ID": a.Network, "Spec": Object{"Name": nets.Of(a.Network)}}, "Addresses": all})
 	}
-	state := ContainerState(w)
-	return Object{
-		"Id": t.ID, "ID": t.ID, "Name": "/" + t.Name, "Created": Time(t.Created), "CreatedAt": Time(t.Created), "Version": Object{"Index": t.Version}, "Image": t.Spec.Image,
-		"State": Object{"Status": state, "Running": state == "running" || state == "paused", "Paused": state == "paused", "Restarting": false, "OOMKilled": strings.Contains(t.Status.Message, "out of memory"),
-			"Dead": false, "Pid": t.Status.PID, "ExitCode": t.Status.ExitCode, "Error": t.Status.Message, "Health": healthNow(t.Status.Health)},
-		"Config": Object{"Hostname": cmp.Or(t.Spec.Hostname, t.Name), "User": t.Spec.User, "Env": t.Spec.Env, "Cmd": t.Spec.Command, "Entrypoint": t.Spec.Entrypoint, "Image": t.Spec.Image,
-			"WorkingDir": t.Spec.Dir, "Labels": orEmpty(t.Spec.Labels), "Tty": t.Spec.TTY, "StopSignal": t.Spec.StopSignal, "Healthcheck": healthcheck(t.Spec.Health)},
-		"HostConfig": Object{"NanoCpus": t.Spec.Resources.NanoCPUs, "Memory": t.Spec.Resources.Memory, "MemorySwap": t.Spec.Resources.MemorySwap, "PidsLimit": t.Spec.Resources.PidsLimit(),
-			"Privileged": t.Spec.Privileged, "ReadonlyRootfs": t.Spec.ReadOnly, "AutoRemove": t.Spec.AutoRemove, "RestartPolicy": restartPolicy(t.Spec.Restart), "NetworkMode": networkMode(t, nets.Of),
-			"LogConfig": Object{"Type": cmp.Or(t.Spec.Log.Driver, "json-file"), "Config": t.Spec.Log.Options()},
-			"CapAdd":    t.Spec.CapAdd, "CapDrop": t.Spec.CapDrop},
-		"Mounts":          mounts(t.Spec.Mounts),
-		"NetworkSettings": Object{"IPAddress": first, "Networks": on},
-		"ServiceID":       t.Service, "Slot": t.Slot, "NodeID": t.Node, "Node": Object{"Name": nodes[t.Node]}, "DesiredState": t.Desired, "NetworksAttachments": attached,
-		"Spec": taskSpecView(t.Spec),
-		"Status": Object{"State": t.Status.State.String(), "Timestamp": Time(t.Status.At), "Message": t.Status.Message, "Err": t.Status.Message,
-			"ContainerStatus": Object{"ContainerID": t.ID, "PID": t.Status.PID, "ExitCode": t.Status.ExitCode}},
-	}, nil
+	return Object{"NetworkSettings": Object{"IPAddress": first, "Networks": on}, "NetworksAttachments": attached}
 }
 
 // networkMode says where a task's network is from; "" if it has none.
