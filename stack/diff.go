@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -85,7 +86,7 @@ func text(path string, v any) string {
 	if s, ok := v.(string); ok && s != "" {
 		return s
 	}
-	if n, ok := v.(float64); ok && n != 0 && slices.Contains(durations, path[strings.LastIndexByte(path, '.')+1:]) {
+	if n, ok := v.(float64); ok && n != 0 && isDuration(reflect.TypeFor[spec.ServiceSpec](), path) {
 		return time.Duration(n).String()
 	}
 	b, _ := json.Marshal(v)
@@ -97,5 +98,17 @@ func text(path string, v any) string {
 	}
 }
 
-// durations are the fields that are one.
-var durations = []string{"delay", "interval", "listen_timeout", "monitor", "restart_delay", "restart_window", "start_interval", "start_period", "stop_grace", "timeout"}
+// isDuration reports whether a path of JSON names, like task.stop_grace, leads from a type to a duration.
+func isDuration(t reflect.Type, path string) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return path == "" && t == reflect.TypeFor[time.Duration]()
+	}
+	first, rest, _ := strings.Cut(path, ".")
+	return slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		return name != "" && name == first && isDuration(f.Type, rest)
+	})
+}

@@ -12,15 +12,26 @@ import (
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
 
-// extras are the keys of a service that 'docker stack' accepts and ignores, and that have an effect here.
-var extras = []struct {
+// extra is a key of a service that 'docker stack' accepts and ignores, and that has an effect here.
+type extra struct {
 	key, what string
 	used      func(types.ServiceConfig) bool
-}{
-	{"privileged", "privileged", func(s types.ServiceConfig) bool { return s.Privileged }},
-	{"devices", "devices", func(s types.ServiceConfig) bool { return len(s.Devices) > 0 }},
-	{"tmpfs", "tmpfs", func(s types.ServiceConfig) bool { return len(s.Tmpfs) > 0 }},
-	{"shm_size", "shm_size", func(s types.ServiceConfig) bool { return s.ShmSize != 0 }},
+}
+
+// extras returns all such keys.
+func (f *File) extras() (out []extra) {
+	for _, k := range ownKeys {
+		if k.warn {
+			out = append(out, extra{k.key, k.key, func(s types.ServiceConfig) bool {
+				return k.usedBy(ownSource{ServiceConfig: s, file: f})
+			}})
+		}
+	}
+	return append(out, otherExtras...)
+}
+
+// otherExtras are the extras that are not in ownKeys.
+var otherExtras = []extra{
 	{"oom_score_adj", "oom_score_adj", func(s types.ServiceConfig) bool { return s.OomScoreAdj != 0 }},
 	{"ports", "the address of a port", func(s types.ServiceConfig) bool {
 		return slices.ContainsFunc(s.Ports, func(p types.ServicePortConfig) bool {
@@ -78,7 +89,7 @@ func (f *File) checkExtras(docker bool) error {
 		f.Project.Services[name] = s
 		f.showExtras(s)
 	}
-	for _, x := range extras {
+	for _, x := range f.extras() {
 		var places []string
 		for _, name := range names {
 			if x.used(f.Project.Services[name]) {

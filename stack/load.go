@@ -69,7 +69,8 @@ func Load(ctx context.Context, o Options) (*File, error) {
 }
 
 func load(ctx context.Context, o Options) (*File, error) {
-	s, err := reader.Read(ctx, reader.Options(o))
+	keys := reader.Keys{Ignored: ignored, IgnoredBelow: ignoredBelow, Refused: refused}
+	s, err := reader.Read(ctx, reader.Options(o), keys)
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		t.Placement.Preferences = append(t.Placement.Preferences, swarm.PlacementPreference{Spread: &swarm.SpreadOver{SpreadDescriptor: p.Spread}})
 	}
 	out.Spec.UpdateConfig, out.Spec.RollbackConfig = policy(d.UpdateConfig), policy(d.RollbackConfig)
-	own := ownFields{devices: s.Devices, privileged: s.Privileged, shm: int64(s.ShmSize)}
+	own := ownSource{ServiceConfig: s, file: f, stack: stack}
 	for _, step := range []func() error{
 		func() (err error) { out.Spec.Mode, err = mode(d, s.Scale); return err },
 		func() (err error) { t.Resources, err = f.resources(s.Name, d.Resources); return err },
@@ -77,10 +77,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 			return err
 		},
 		func() error { return f.refs(stack, s, c) },
-		func() error { return own.rest(s) },
-		func() (err error) { own.allowFrom, err = f.allows(stack, s, allowFromKey); return err },
-		func() (err error) { own.allowTo, err = f.allows(stack, s, allowToKey); return err },
-		func() (err error) { own.balance, own.onMissingVolume, err = shoalKeys(d); return err },
+		func() error { return own.set(&spec.ServiceSpec{}) },
 	} {
 		if err := step(); err != nil {
 			return out, located(err)
@@ -94,7 +91,8 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		}
 		c.Ulimits = append(c.Ulimits, &container.Ulimit{Name: name, Soft: soft, Hard: hard})
 	}
-	out.Own, out.Place = own.set, f.sources.Place("services", s.Name)
+	out.Own = func(to *spec.ServiceSpec) { _ = own.set(to) } // the last step has found no error
+	out.Place = f.sources.Place("services", s.Name)
 	return out, nil
 }
 
@@ -416,69 +414,4 @@ func target(r types.FileReferenceConfig) swarm.SecretReferenceFileTarget {
 		out.Mode = os.FileMode(*r.Mode)
 	}
 	return out
-}
-
-// ownFields are what Docker's API has no field for, or what 'docker stack' ignores.
-type ownFields struct {
-	devices    []types.DeviceMapping
-	privileged bool
-	shm        int64
-	pull       string
-	tmpfs      []spec.Mount
-	addrs      map[swarm.PortConfig]netip.Addr // of ports that are open on one address only
-
-	allowFrom, allowTo []string
-	balance            spec.Balance
-	onMissingVolume    string
-}
-
-func (o *ownFields) rest(s types.ServiceConfig) error {
-	for _, t := range s.Tmpfs {
-		m, err := spec.ParseTmpfs(t)
-		if err != nil {
-			return wrongItem("tmpfs", t, "%w", err)
-		}
-		o.tmpfs = append(o.tmpfs, m)
-	}
-	switch s.PullPolicy {
-	case "", types.PullPolicyMissing, types.PullPolicyIfNotPresent, types.PullPolicyBuild:
-	case types.PullPolicyAlways:
-		o.pull = spec.PullAlways
-	case types.PullPolicyNever:
-		o.pull = spec.PullNever
-	default:
-		return wrong("pull_policy", "%q is not supported: use always, missing or never", s.PullPolicy)
-	}
-	return nil
-}
-
-// deviceText returns a device in the form of --device.
-func deviceText(d types.DeviceMapping) string {
-	switch {
-	case d.Permissions != "":
-		return d.Source + ":" + cmp.Or(d.Target, d.Source) + ":" + d.Permissions
-	case d.Target != "":
-		return d.Source + ":" + d.Target
-	}
-	return d.Source
-}
-
-func (o *ownFields) set(s *spec.ServiceSpec) {
-	s.Balance, s.OnMissingVolume = o.balance, o.onMissingVolume
-	c := &s.Task.Container
-	c.Privileged, c.ShmSize, c.Pull, c.Devices = o.privileged, o.shm, o.pull, nil
-	for _, d := range o.devices {
-		c.Devices = append(c.Devices, deviceText(d))
-	}
-	c.Mounts = append(slices.Clip(c.Mounts), o.tmpfs...)
-	s.AllowFrom, s.AllowTo = o.allowFrom, o.allowTo
-	for i := range s.Ports {
-		p := &s.Ports[i]
-		p.Addr = netip.Addr{}
-		for c, a := range o.addrs {
-			if uint16(c.PublishedPort) == p.Published && uint16(c.TargetPort) == p.Target && cmp.Or(string(c.Protocol), spec.TCP) == p.Protocol {
-				p.Addr = a
-			}
-		}
-	}
 }

@@ -76,7 +76,7 @@ func (r *reader) bindService(name string, s map[string]any, docker bool) (types.
 				continue
 			}
 			place := r.sources.Place("services", name, key)
-			if _, noEffect := ignored[key]; !noEffect {
+			if _, noEffect := r.keys.Ignored[key]; !noEffect {
 				if !docker || slices.Contains(dockerKeys, key) {
 					return out, fmt.Errorf("%s: service %s: %w", place, name, err)
 				}

@@ -75,7 +75,7 @@ func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
 			return nil, err
 		}
 		e.model = unique(e.model)
-		if err := composeschema.Validate(forValidation(e.model)); err != nil {
+		if err := composeschema.Validate(forValidation(e.model, r.keys.Ignored)); err != nil {
 			return nil, Sources{s}.Located(err)
 		}
 		out = append(out, r.accept(e))

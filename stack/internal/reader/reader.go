@@ -41,6 +41,7 @@ type Stack struct {
 type reader struct {
 	ctx  context.Context
 	raw  bool
+	keys Keys
 	dir  string     // of the first file; relative paths in all named files start here
 	vars *variables // of the named files
 
@@ -55,21 +56,21 @@ type reader struct {
 }
 
 // Read reads stack files. An error names the file and the line.
-func Read(ctx context.Context, o Options) (*Stack, error) {
+func Read(ctx context.Context, o Options, keys Keys) (*Stack, error) {
 	if len(o.Files) == 0 {
 		return nil, errors.New("no stack file: name one with -c, or - for standard input")
 	}
-	r := &reader{ctx: ctx, raw: o.Raw, bases: map[extendedKey]*layer{}, unset: map[string]bool{},
+	r := &reader{ctx: ctx, raw: o.Raw, keys: keys, bases: map[extendedKey]*layer{}, unset: map[string]bool{},
 		warned: map[string]bool{}}
 	layers, err := r.loadNamed(o)
 	// A key of an old format fails validation too, but its refusal says what to use instead.
-	if refusal := r.sources.refusal(); refusal != nil {
+	if refusal := r.sources.refusal(keys.Refused); refusal != nil {
 		return nil, refusal
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := &Stack{Sources: r.sources, Notes: r.sources.notes(),
+	out := &Stack{Sources: r.sources, Notes: r.sources.notes(keys),
 		Docker: !slices.ContainsFunc(layers, func(l *layer) bool { return !l.docker })}
 	if out.Model, err = r.merge(layers); err != nil {
 		return nil, err
