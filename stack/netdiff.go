@@ -25,9 +25,16 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 		return ch, fmt.Errorf("%w: create the network with 'shoal net create %s', and import again", wrong, n.Name)
 	case wrong != nil:
 		return ch, fmt.Errorf("network %s: %w", n.Name, wrong)
-	case err != nil || is == nil:
+	case err != nil:
 		return ch, err
+	case is == nil:
+		if p.settings.Import && !n.Attachable && !want.Unattachable {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("network %s becomes attachable, so workers can attach containers "+
+				"to it: to prevent that, upgrade all managers to feature level %d before the import", n.Name, unattachableLevel))
+		}
+		return ch, nil
 	}
+	want.Unattachable = !n.Attachable // a file that doesn't ask for it also accepts an imported network
 	if err := spec.ValidateOptions(want.Options); err != nil {
 		return ch, fmt.Errorf("network %s: %w", n.Name, err)
 	}
@@ -39,13 +46,21 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	return ch, nil
 }
 
-// networkRequest returns the request that creates a network. As in Docker, a bridge is on this node.
+// unattachableLevel is the feature level from which a network can be closed to the containers of workers.
+const unattachableLevel = 7
+
+// networkRequest returns the request that creates a network. As in Docker, a bridge is on this node. An imported
+// network is attachable only if it was on the swarm.
 func (p *Plan) networkRequest(n networkRequest) (*shoalv1.CreateNetworkRequest, error) {
 	req, err := docker.ToNetwork(n)
-	if err == nil && req.Driver == spec.DriverBridge {
+	if err != nil {
+		return nil, err
+	}
+	if req.Driver == spec.DriverBridge {
 		req.Node = p.node
 	}
-	return req, err
+	req.Unattachable = p.settings.Import && !n.Attachable && p.level >= unattachableLevel
+	return req, nil
 }
 
 // networkDifferences lists how a network differs from a request, like "internal: false -> true".

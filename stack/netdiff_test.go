@@ -31,3 +31,35 @@ func TestNetworkDifferences(t *testing.T) {
 		}
 	}
 }
+
+// TestAttachable: an import keeps the setting, and the stack's own files can be deployed over it later.
+func TestAttachable(t *testing.T) {
+	closed := networkRequest{Name: "app", Driver: "overlay"}
+	open := networkRequest{Name: "app", Driver: "overlay", Attachable: true}
+	for name, c := range map[string]struct {
+		network          networkRequest
+		imports          bool
+		level            int
+		attachable, warn bool
+	}{
+		"import":                    {closed, true, unattachableLevel, false, false},
+		"import, attachable":        {open, true, unattachableLevel, true, false},
+		"import into older cluster": {closed, true, unattachableLevel - 1, true, true},
+		"stack file":                {closed, false, unattachableLevel, true, false},
+	} {
+		p := &Plan{objects: &Objects{}, settings: Settings{Import: c.imports}, level: c.level}
+		if _, err := p.network(c.network, nil); err != nil || (len(p.Warnings) > 0) != c.warn {
+			t.Errorf("%s: %v, with the warnings %q", name, err, p.Warnings)
+		}
+		if req, err := p.networkRequest(c.network); err != nil || req.Unattachable == c.attachable {
+			t.Errorf("%s: the request is %v, %v", name, req, err)
+		}
+	}
+	p, imported := &Plan{objects: &Objects{}}, &shoalv1.Network{Name: "app", Driver: "overlay", Unattachable: true}
+	if ch, err := p.network(closed, imported); err != nil || ch.Action != Keep {
+		t.Errorf("a file without attachable: %v, %v", ch, err)
+	}
+	if _, err := p.network(open, imported); err == nil || !strings.Contains(err.Error(), "attachable: false -> true") {
+		t.Errorf("a file with attachable: %v", err)
+	}
+}
