@@ -19,6 +19,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/dns"
 	dockerapi "github.com/shoalnet/shoal/docker/api"
 	"github.com/shoalnet/shoal/docker/engine"
@@ -146,7 +147,7 @@ Their sockets would give a task control of the cluster or the node.`,
 			if err := ctr.Pull.Validate(); err != nil {
 				return usageError(cmd, err)
 			}
-			l, err := labels(engineLabels)
+			l, err := keyvalue.Labels(engineLabels)
 			if err == nil {
 				err = spec.ValidateEngineLabels(l)
 			}

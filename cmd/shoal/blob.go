@@ -17,6 +17,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -54,14 +56,6 @@ func (c *cli) listBlobs(cmd *cobra.Command, req *connect.Request[shoalv1.ListBlo
 	return resp.Msg.Blobs, nil
 }
 
-// completeBlobs completes names of secrets or configs.
-func (c *cli) completeBlobs(k spec.BlobKind) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-		bs, _ := c.blobNames(cmd, k)
-		return each1(bs, func(b *shoalv1.Blob) string { return b.Name }), cobra.ShellCompDirectiveNoFileComp
-	}
-}
-
 func (c *cli) blobCreate(k spec.BlobKind) *cobra.Command {
 	var labelArgs []string
 	var driver, template string
@@ -76,7 +70,7 @@ kept. To change the content later, use 'shoal %s update'.`, k, k),
 			if len(args) == 1 {
 				return usageError(cmd, fmt.Errorf("no content: name a file, or - for standard input"))
 			}
-			l, err := labels(labelArgs)
+			l, err := keyvalue.Labels(labelArgs)
 			if err != nil {
 				return usageError(cmd, err)
 			}
@@ -188,7 +182,7 @@ func (c *cli) blobLs(k spec.BlobKind) *cobra.Command {
 func (c *cli) blobInspect(k spec.BlobKind) *cobra.Command {
 	var pretty bool
 	cmd := &cobra.Command{Use: "inspect NAME [NAME...]", Short: fmt.Sprintf("Display detailed information on %ss", k), Args: atLeast(1), Example: fmt.Sprintf("  shoal %s inspect NAME\n  shoal %s inspect --pretty NAME", k, k),
-		ValidArgsFunction: c.completeBlobs(k),
+		ValidArgsFunction: complete.Blobs(c.api, k),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			bs, err := c.blobs(cmd, k, args...)
 			if err != nil {
@@ -233,10 +227,10 @@ rollback'. A change of labels replaces no task.`, k),
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			return c.completeBlobs(k)(cmd, args, typed)
+			return complete.Blobs(c.api, k)(cmd, args, typed)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := labels(add)
+			l, err := keyvalue.Labels(add)
 			if err != nil {
 				return usageError(cmd, err)
 			}
@@ -293,7 +287,7 @@ func (c *cli) replaceBlob(ctx context.Context, b *shoalv1.Blob, file string, det
 
 func (c *cli) blobRm(k spec.BlobKind) *cobra.Command {
 	return &cobra.Command{Use: "rm NAME [NAME...]", Short: fmt.Sprintf("Remove %ss that no service uses", k), Aliases: []string{"remove"}, Args: atLeast(1), Example: fmt.Sprintf("  shoal %s rm NAME", k),
-		ValidArgsFunction: c.completeBlobs(k),
+		ValidArgsFunction: complete.Blobs(c.api, k),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var errs []error
 			for _, a := range args {
@@ -309,17 +303,4 @@ func (c *cli) blobRm(k spec.BlobKind) *cobra.Command {
 			}
 			return errors.Join(errs...)
 		}}
-}
-
-// blobRefs are the values of --secret or --config.
-func blobRefs(k spec.BlobKind, args []string) ([]*shoalv1.BlobRef, error) {
-	var out []spec.BlobRef
-	for _, a := range args {
-		r, err := spec.ParseBlobRef(k, a)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, r)
-	}
-	return api.BlobRefs(out), nil
 }

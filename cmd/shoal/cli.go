@@ -20,6 +20,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
 )
 
 const defaultSocket = "/run/shoal/shoal.sock"
@@ -252,21 +253,8 @@ func nodeFaults(in []*shoalv1.NodeFault) []nodeFault {
 
 // ---- completion ----
 
-func (c *cli) complete(list func(ctx context.Context) (names, error)) func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		m, err := list(cmd.Context())
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		var out []string
-		for _, n := range m {
-			if !slices.Contains(args, n) {
-				out = append(out, n)
-			}
-		}
-		slices.Sort(out)
-		return out, cobra.ShellCompDirectiveNoFileComp
-	}
+func (c *cli) complete(list func(ctx context.Context) (names, error)) cobra.CompletionFunc {
+	return complete.Names(c.api, func(ctx context.Context, _ *client.Client) (names, error) { return list(ctx) })
 }
 
 func (c *cli) nodeNames(ctx context.Context) (names, error) {

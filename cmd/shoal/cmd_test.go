@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 	"testing"
 
@@ -137,23 +136,6 @@ func TestListing(t *testing.T) {
 	}
 	if got := field("VIRTUAL IP"); got != "VirtualIP" {
 		t.Error(got)
-	}
-}
-
-func TestAttachmentFlags(t *testing.T) {
-	tf := taskFlags{networks: []string{"a", "name=b,alias=x,alias=y,ip=10.0.0.9"}, aliases: []string{"all"}, ip: "10.1.0.1"}
-	got, err := tf.attachments()
-	if err != nil || len(got) != 2 {
-		t.Fatal(got, err)
-	}
-	if a, b := got[0], got[1]; a.Network != "a" || !slices.Equal(a.Addrs, []string{"10.1.0.1"}) || !slices.Equal(b.Aliases, []string{"all", "x", "y"}) || !slices.Equal(b.Addrs, []string{"10.0.0.9"}) {
-		t.Errorf("%+v", got)
-	}
-	for _, bad := range []string{"alias=x", "name=a,colour=red", "name="} {
-		tf := taskFlags{networks: []string{bad}}
-		if _, err := tf.attachments(); err == nil {
-			t.Errorf("%q is accepted", bad)
-		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/agent"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -157,7 +158,7 @@ func (c *cli) imagePull() *cobra.Command {
 			if err := platform.check(cmd.Context(), c, id); err != nil {
 				return err
 			}
-			auth, err := registryAuth(args[0])
+			auth, err := logins.ForImage(args[0])
 			if err != nil {
 				return err
 			}

@@ -8,47 +8,13 @@ import (
 	"os"
 	"strings"
 
-	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/config"
 	"github.com/docker/cli/cli/config/types"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/shoalnet/shoal/runtime/container"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 )
-
-// dockerHub is the key of Docker Hub in config.json.
-const dockerHub = "https://index.docker.io/v1/"
-
-func configKey(host string) string {
-	switch host {
-	case "", "docker.io", "index.docker.io", "registry-1.docker.io":
-		return dockerHub
-	}
-	return host
-}
-
-// registryAuth is this user's login for an image's registry, from Docker's
-// config.json and credential helpers; empty: none.
-func registryAuth(image string) (string, error) {
-	ref, err := reference.ParseNormalizedNamed(image)
-	if err != nil {
-		return "", nil // said by who validates it
-	}
-	cfg, err := config.Load(config.Dir())
-	if err != nil {
-		return "", fmt.Errorf("logins of registries: %w", err)
-	}
-	host := reference.Domain(ref)
-	a, err := cfg.GetAuthConfig(configKey(host))
-	if err != nil {
-		return "", fmt.Errorf("login of registry %s: %w", host, err)
-	}
-	if a.Username == "" && a.IdentityToken == "" {
-		return "", nil
-	}
-	return container.EncodeAuth(container.Auth{Username: a.Username, Password: a.Password, IdentityToken: a.IdentityToken, ServerAddress: host}), nil
-}
 
 func (c *cli) loginCmd() *cobra.Command {
 	var user, password string
@@ -115,7 +81,7 @@ Login doesn't contact the registry. A wrong password is reported when an image i
 			if err != nil {
 				return err
 			}
-			key := configKey(host)
+			key := logins.Key(host)
 			if err := cfg.GetCredentialsStore(key).Store(types.AuthConfig{Username: user, Password: password, ServerAddress: key}); err != nil {
 				return fmt.Errorf("save the login: %w", err)
 			}
@@ -140,7 +106,7 @@ func (c *cli) logoutCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			key := configKey(host)
+			key := logins.Key(host)
 			if a, err := cfg.GetAuthConfig(key); err == nil && a.Username == "" && a.IdentityToken == "" {
 				fmt.Fprintf(c.out, "Not logged in to %s\n", key)
 				return nil

@@ -18,6 +18,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -42,7 +43,7 @@ func (c *cli) netCreate() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name, req.Unattachable = args[0], !attachable
 			var err error
-			if req.Labels, err = labels(lbls); err != nil {
+			if req.Labels, err = keyvalue.Labels(lbls); err != nil {
 				return usageError(cmd, err)
 			}
 			for _, o := range opts {

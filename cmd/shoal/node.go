@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -229,7 +230,7 @@ replica has to stay because no other node has room.`,
 				req.Availability = &availability
 			}
 			var err error
-			if req.SetLabels, err = labels(add); err != nil {
+			if req.SetLabels, err = keyvalue.Labels(add); err != nil {
 				return usageError(cmd, err)
 			}
 			var d *drain
@@ -340,20 +341,4 @@ func (c *cli) awaitVoter(ctx context.Context, n *shoalv1.NodeInfo, limit time.Du
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-}
-
-// labels parses key=value; a key alone has an empty value, as Docker has it.
-func labels(in []string) (map[string]string, error) {
-	if len(in) == 0 {
-		return nil, nil
-	}
-	m := map[string]string{}
-	for _, l := range in {
-		k, v, _ := strings.Cut(l, "=")
-		if k == "" {
-			return nil, fmt.Errorf("label %q: want key=value", l)
-		}
-		m[spec.Text(k)] = spec.Text(v)
-	}
-	return m, nil
 }

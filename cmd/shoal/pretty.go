@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	units "github.com/docker/go-units"
+	"github.com/docker/go-units"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -207,4 +207,19 @@ func prettyNode(w io.Writer, n *shoalv1.NodeInfo) error {
 	p.labels("Engine Labels", v.EngineLabels)
 	p.line(0, "Data Path", v.DataPath)
 	return nil
+}
+
+func prettyBalance(p pretty, b spec.Balance) {
+	if b.IsZero() {
+		return
+	}
+	p.head("Load Balancing")
+	p.line(1, "Mode", cmp.Or(b.Mode, spec.BalanceTurn))
+	if b.Affinity > 0 {
+		p.line(1, "Affinity", "client-ip="+b.Affinity.String())
+	}
+	p.line(1, "Weight Label", b.Weight)
+	if len(b.Prefer) > 0 {
+		p.line(1, "Prefer", b.Prefer)
+	}
 }

@@ -19,9 +19,6 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// publishHelp is the help of --publish of services.
-const publishHelp = "publish a port or a range: TARGET, PUBLISHED:TARGET or ADDRESS:PUBLISHED:TARGET, with an optional /PROTOCOL; or published=PORT,target=PORT with protocol=tcp|udp|sctp, mode=ingress|host|local or nat=true, separated by commas (repeatable)"
-
 // portsText is ports for a table, runs of them as ranges: "*:8000-8010->80/tcp".
 func portsText(in []*shoalv1.Port) string {
 	ports, err := api.ToPorts(in)

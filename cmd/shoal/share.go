@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,29 +11,16 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// sharedWith returns the task that --network container:TASK names, if that is the only
-// network.
-func (t *taskFlags) sharedWith() string {
-	if len(t.networks) != 1 {
-		return ""
-	}
-	name, _ := strings.CutPrefix(t.networks[0], spec.SharedNetwork)
-	if name == t.networks[0] {
-		return ""
-	}
-	return name
-}
-
 // shareNetwork has a task share the network of another, on whose node it is then.
-func (c *cli) shareNetwork(ctx context.Context, req *shoalv1.CreateTaskRequest, tf *taskFlags, with string, publishAll bool) error {
+func (c *cli) shareNetwork(ctx context.Context, req *shoalv1.CreateTaskRequest, with string, publishAll bool) error {
 	ts, err := api.ToTaskSpec(req.Spec)
 	if err != nil {
 		return err
 	}
 	switch {
-	case len(tf.publish) > 0 || publishAll:
+	case len(req.Ports) > 0 || publishAll:
 		return usage{spec.ErrSharingPorts}
-	case len(tf.aliases) > 0 || tf.ip != "":
+	case len(req.Networks) > 0: // for an alias or an address
 		return usage{spec.ErrSharingNetworks}
 	}
 	if err := ts.CheckSharing(); err != nil {

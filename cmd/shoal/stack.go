@@ -16,6 +16,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/stack"
 )
 
@@ -80,7 +81,7 @@ status is 0 only if all services run as the files say.`,
 				return err
 			}
 			if auth {
-				s.Auth = registryAuth
+				s.Auth = logins.ForImage
 			}
 			plan, err := stack.NewPlan(cmd.Context(), c.api(), o, s)
 			if err != nil {

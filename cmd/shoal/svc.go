@@ -4,18 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,177 +20,9 @@ func (c *cli) svcCmd() *cobra.Command {
 	return group("svc", "Manage services", []string{"service"}, c.svcCreate(), c.svcUpdate(), c.svcLs(), c.svcPs(), c.svcInspect(), c.svcScale(), c.svcRollback(), c.svcRebalance(), c.svcLogs(), c.svcRm())
 }
 
-// taskFlags are the flags that svc create and run share.
-type taskFlags struct {
-	env, envFile, networks, aliases, labels []string
-	labelFile, taskLabels                   []string
-	hostname, user, dir, stopSignal         string
-	stopGrace                               time.Duration
-	logDriver                               string
-	logOpts                                 []string
-
-	dns, dnsSearch, dnsOptions, hosts, links, expose, publish []string
-	ip                                                        string // of the first network
-
-	health    healthFlags
-	image     containerFlags
-	resources resourceFlags
-}
-
-func (t *taskFlags) add(f *pflag.FlagSet, hostShort string) {
-	f.SetNormalizeFunc(dockerFlags)
-	f.StringArrayVarP(&t.env, "env", "e", nil, "set an environment variable, KEY=VALUE, or only KEY to use this shell's value (repeatable)")
-	f.StringArrayVar(&t.envFile, "env-file", nil, "read in a file of environment variables, one KEY=VALUE per line")
-	f.StringArrayVar(&t.networks, "network", nil, "connect to a network: NAME, or name=NAME,alias=ALIAS,ip=IP (default \"default\"; repeatable)")
-	f.StringSliceVar(&t.aliases, "network-alias", nil, "add an alias on each network (repeatable)")
-	f.StringArrayVarP(&t.labels, "label", "l", nil, "set a label, KEY=VALUE (repeatable)")
-	f.StringArrayVar(&t.labelFile, "label-file", nil, "read in a file of labels, one KEY=VALUE per line")
-	f.StringVarP(&t.hostname, "hostname", hostShort, "", "host name of the task (default: its name)")
-	f.StringVarP(&t.user, "user", "u", "", "user name or UID, and optionally group: NAME[:GROUP]")
-	f.StringVarP(&t.dir, "workdir", "w", "", "working directory of the command")
-	f.StringSliceVar(&t.dns, "dns", nil, "set a custom DNS server (default: the node's; repeatable)")
-	f.StringSliceVar(&t.dnsSearch, "dns-search", nil, "set a custom DNS search domain, or . for none (default: the node's; repeatable)")
-	f.StringSliceVar(&t.dnsOptions, "dns-option", nil, "set a DNS option of resolv.conf, like ndots:2 (repeatable)")
-	f.StringArrayVar(&t.hosts, "add-host", nil, "add a host-to-IP mapping to /etc/hosts, NAME:ADDRESS; host-gateway stands for the node's address (repeatable)")
-	f.StringArrayVar(&t.links, "link", nil, "add a link to a task or service, NAME:ALIAS, with Docker's environment variables (deprecated in Docker; repeatable)")
-	f.StringSliceVar(&t.expose, "expose", nil, "expose a port to tasks that link to this one, PORT[/PROTOCOL] (repeatable)")
-	f.StringVar(&t.stopSignal, "stop-signal", "", "signal to stop the task (default SIGTERM)")
-	f.StringVar(&t.logDriver, "log-driver", "", logDriverHelp)
-	f.StringArrayVar(&t.logOpts, "log-opt", nil, logOptHelp)
-	t.health.add(f)
-}
-
-const (
-	logDriverHelp = "logging driver: json-file or local (both store the output in files on the node)"
-	logOptHelp    = "logging driver option (repeatable): max-size=SIZE of each log file (default 10m), or max-file=NUMBER of log files (default 3)"
-)
-
-// attachments parses --network: a name, or Docker's name=…,alias=…,ip=….
-func (t *taskFlags) attachments() ([]*shoalv1.NetworkAttachment, error) {
-	var out []*shoalv1.NetworkAttachment
-	for _, n := range t.networks {
-		if strings.HasPrefix(n, spec.SharedNetwork) {
-			return nil, fmt.Errorf("--network %s can't be combined with other networks, and works only for single tasks: use it alone, with 'shoal run'", n)
-		}
-		a := &shoalv1.NetworkAttachment{Network: n, Aliases: slices.Clone(t.aliases)}
-		if strings.Contains(n, "=") {
-			a.Network = ""
-			for _, kv := range strings.Split(n, ",") {
-				k, v, _ := strings.Cut(kv, "=")
-				switch k {
-				case "name":
-					a.Network = v
-				case "alias":
-					a.Aliases = append(a.Aliases, v)
-				case "ip", "ip6", "vip":
-					a.Addrs = append(a.Addrs, v)
-				default:
-					return nil, fmt.Errorf("--network %q: key %q is unknown: use name, alias or ip", n, k)
-				}
-			}
-		}
-		if a.Network == "" {
-			return nil, fmt.Errorf("--network %q names no network", n)
-		}
-		out = append(out, a)
-	}
-	if len(out) == 0 && (len(t.aliases) > 0 || t.ip != "") {
-		out = append(out, &shoalv1.NetworkAttachment{Network: spec.DefaultNetwork, Aliases: t.aliases})
-	}
-	if t.ip != "" {
-		out[0].Addrs = append(out[0].Addrs, t.ip)
-	}
-	return out, nil
-}
-
-func (t *taskFlags) spec(command []string) (*shoalv1.TaskSpec, error) {
-	s := &shoalv1.TaskSpec{Command: spec.Texts(command), Dns: t.dns, DnsSearch: t.dnsSearch, DnsOptions: t.dnsOptions, ExtraHosts: t.hosts, Links: t.links, Expose: t.expose, Hostname: t.hostname, User: spec.Text(t.user), Dir: spec.Text(t.dir), StopSignal: t.stopSignal, StopGraceMs: graceMs(t.stopGrace)}
-	if _, err := spec.ParseSignal(t.stopSignal); err != nil {
-		return nil, fmt.Errorf("--stop-signal: %w", err)
-	}
-	env, err := fileLines("--env-file", t.envFile)
-	if err != nil {
-		return nil, err
-	}
-	for _, l := range env {
-		if !strings.Contains(l, "=") {
-			if v, ok := os.LookupEnv(l); ok {
-				s.Env = append(s.Env, l+"="+v)
-			}
-			continue
-		}
-		s.Env = append(s.Env, l)
-	}
-	for _, e := range t.env {
-		if !strings.Contains(e, "=") {
-			v, ok := os.LookupEnv(e)
-			if !ok {
-				continue
-			}
-			e += "=" + v
-		}
-		s.Env = append(s.Env, e)
-	}
-	s.Env = spec.Texts(s.Env)
-	lines, err := fileLines("--label-file", t.labelFile)
-	if err != nil {
-		return nil, err
-	}
-	if s.Health, err = t.health.apply(nil); err != nil {
-		return nil, err
-	}
-	kept, err := spec.ParseLog(t.logDriver, t.logOpts)
-	if err != nil {
-		return nil, err
-	}
-	s.Log = api.LogConfig(kept)
-	if t.resources.set != nil {
-		r, err := t.resources.apply(spec.Resources{})
-		if err != nil {
-			return nil, err
-		}
-		s.Resources = api.Resources(r)
-	}
-	s.Labels, err = labels(append(lines, t.labels...))
-	return s, err
-}
-
-// dockerFlags takes Docker's older spellings of flags.
-func dockerFlags(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-	switch name {
-	case "net":
-		name = "network"
-	case "net-alias":
-		name = "network-alias"
-	case "dns-opt":
-		name = "dns-option"
-	}
-	return pflag.NormalizedName(name)
-}
-
-const listenTimeoutHelp = "how long a replacement replica may take to start listening before the update counts it as failed (0: don't check)"
-
-// listenTimeoutMs is the value of --listen-timeout as the API has it.
-func listenTimeoutMs(d time.Duration) (int64, error) {
-	switch {
-	case d < 0 || d%time.Millisecond != 0:
-		return 0, fmt.Errorf("--listen-timeout %s: use a whole number of milliseconds, like 90s, or 0", d)
-	case d == 0:
-		return spec.NoListenTimeout.Milliseconds(), nil
-	}
-	return d.Milliseconds(), nil
-}
-
 func (c *cli) svcCreate() *cobra.Command {
-	req := &shoalv1.ServiceSpec{}
-	var tf taskFlags
-	var detach, quiet, tty bool
-	var restartDelay, restartWindow, listenTimeout time.Duration
-	var prefs []string
-	var onMissing string
-	var secrets, configs []string
-	var policy, back policyFlags
-	var balance balanceFlags
+	var flags *serviceflags.Flags
+	var detach, quiet bool
 	cmd := &cobra.Command{
 		Use: "create [flags] IMAGE|-- [COMMAND] [ARG...]", Short: "Create a service", Args: cobra.ArbitraryArgs,
 		Long: `Create makes a service from an image or, after --, from a program that is installed on
@@ -208,80 +37,17 @@ or nerdctl on its networks that have the labels.`,
   shoal svc create --name web --replicas 3 --network app --publish 8080:80 -- nginx -g 'daemon off;'
   shoal svc create --name shop --network app --attach label=app=shop`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkAttachFlags(cmd, req.GetAttach(), args); err != nil {
-				return usageError(cmd, err)
-			}
-			if len(args) == 0 && len(req.GetAttach()) == 0 {
-				return usageError(cmd, fmt.Errorf("no image and no command: add an image, or a program installed on the node after --, like: shoal svc create --name web -- nginx -g 'daemon off;'"))
-			}
-			var image string
-			var command []string
-			if len(args) > 0 {
-				image, command = imageArgs(cmd, args)
-			}
-			var err error
-			if req.Task, err = tf.spec(command); err != nil {
-				return usageError(cmd, err)
-			}
-			tf.image.entrypointGiven = cmd.Flags().Changed("entrypoint")
-			if len(req.GetAttach()) > 0 {
-				req.Replicas, req.Task.StopGraceMs = 0, 0 // not the defaults of their flags
-			} else if err := c.setContainer(req.Task, &tf.image, "svc create --name NAME", image, command, true, tf.health.none); err != nil {
-				return usageError(cmd, err)
-			}
-			if req.Networks, err = tf.attachments(); err != nil {
-				return usageError(cmd, err)
-			}
-			req.Task.Tty = tty
-			req.Labels = req.Task.Labels
-			if req.Task.Labels, err = labels(tf.taskLabels); err != nil {
-				return usageError(cmd, err)
-			}
-			if req.Task.Secrets, err = blobRefs(spec.KindSecret, secrets); err != nil {
-				return usageError(cmd, err)
-			}
-			if req.Task.Configs, err = blobRefs(spec.KindConfig, configs); err != nil {
-				return usageError(cmd, err)
-			}
-			req.RestartDelayMs, req.RestartWindowMs = restartDelay.Milliseconds(), restartWindow.Milliseconds()
-			if req.Mode == spec.ModeReplicated {
-				req.Mode = "" // which managers of before know, too
-			}
-			if global(req.Mode) {
-				if cmd.Flags().Changed("replicas") {
-					return usageError(cmd, client.ErrReplicas)
-				}
-				req.Replicas = 0
-			}
-			if req.Spread, err = spreads(prefs); err != nil {
-				return usageError(cmd, err)
-			}
-			if cmd.Flags().Changed("listen-timeout") {
-				if req.ListenTimeoutMs, err = listenTimeoutMs(listenTimeout); err != nil {
-					return usageError(cmd, err)
-				}
-			}
-			req.Update, req.Rollback = policy.apply(nil, req.Task), back.apply(nil, req.Task)
-			if req.Balance, err = balance.apply(nil); err != nil {
-				return usageError(cmd, err)
-			}
-			if cmd.Flags().Changed("on-missing-volume") {
-				if req.OnMissingVolume, err = spec.ParseOnMissingVolume(onMissing); err != nil {
-					return usageError(cmd, err)
-				}
-			}
-			ports, err := client.ParsePublishes(tf.publish, spec.PortIngress)
+			req, err := flags.Service(args)
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			req.Ports = api.Ports(ports)
 			if req.Name == "" {
 				req.Name = "svc-" + spec.NewID()[:6]
 			}
 			if err := c.api().Link(cmd.Context(), req.Task, req.Name, req.Networks); err != nil {
 				return err
 			}
-			if err := c.pinImage(cmd.Context(), req.Task, &tf.image, "svc create --name "+req.Name, image, command); err != nil {
+			if err := flags.PinImage(cmd.Context(), req, args); err != nil {
 				return err
 			}
 			svc, err := c.api().CreateService(cmd.Context(), req)
@@ -297,80 +63,15 @@ or nerdctl on its networks that have the labels.`,
 		},
 	}
 	f := cmd.Flags()
-	policy.add(cmd, "update")
-	back.add(cmd, "rollback")
-	balance.add(cmd)
-	addOnMissingVolume(cmd, &onMissing)
 	f.SetInterspersed(false) // what follows the program is the program's, as in Docker
-	f.StringVar(&req.Name, "name", "", "service name, which is also its DNS name")
-	f.Int32Var(&req.Replicas, "replicas", 1, "number of tasks")
-	f.StringVar(&req.EndpointMode, "endpoint-mode", spec.EndpointModeVIP, "endpoint mode: vip (one load-balanced address) or dnsrr (the replicas' addresses)")
-	f.StringArrayVar(&req.Attach, "attach", nil, "run no program, and use attached containers as backends: label=KEY or label=KEY=VALUE (repeatable; all must match)")
-	f.StringArrayVar(&req.AllowFrom, "allow-from", nil, "let only these connect to the service: SERVICE, NETWORK or CIDR[:PORT], or none (repeatable)")
-	f.StringArrayVar(&req.AllowTo, "allow-to", nil, "let the service's tasks connect only to these, as in --allow-from (repeatable)")
-	f.StringArrayVar(&req.Constraints, "constraint", nil, "placement constraint, like node.role!=manager or node.labels.disk==ssd (repeatable)")
-	f.StringVar(&req.Mode, "mode", spec.ModeReplicated, "service mode: replicated, global (one task per node), replicated-job or global-job (tasks that run to completion)")
-	f.Int32Var(&req.MaxConcurrent, "max-concurrent", 0, "number of job tasks to run concurrently (default: all)")
-	f.StringArrayVar(&prefs, "placement-pref", nil, placementPrefHelp)
-	f.Int32Var(&req.MaxPerNode, "replicas-max-per-node", 0, "maximum number of tasks per node (0: no limit)")
-	f.StringVar(&req.RestartCondition, "restart-condition", "", restartConditionHelp)
-	f.DurationVar(&restartWindow, "restart-window", 0, restartWindowHelp)
-	f.DurationVar(&restartDelay, "restart-delay", 0, "delay before the first restart; doubles with each restart, up to 30s (default 100ms)")
-	f.DurationVar(&listenTimeout, "listen-timeout", spec.DefaultListenTimeout, listenTimeoutHelp)
-	f.Int32Var(&req.RestartMax, "restart-max-attempts", 0, "maximum number of restarts before giving up (0: no limit)")
-	f.StringArrayVarP(&tf.publish, "publish", "p", nil, publishHelp)
-	f.StringVar(&tf.ip, "vip", "", "virtual IP on the first network (default: a free one)")
-	f.StringArrayVar(&tf.hosts, "host", nil, "same as --add-host")
-	_ = f.MarkHidden("host")
-	f.DurationVar(&tf.stopGrace, "stop-grace-period", spec.DefaultStopGrace, "time to wait before force killing a task")
 	f.BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the service to converge")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
-	f.BoolVarP(&tty, "tty", "t", false, "allocate a pseudo-terminal for each replica")
-	f.StringArrayVar(&tf.taskLabels, "container-label", nil, "set a label on the tasks, KEY=VALUE (repeatable); --label sets it on the service")
-	tf.add(f, "")
-	tf.image.add(f, true)
-	tf.resources.add(f, true)
-	f.StringArrayVar(&secrets, "secret", nil, "give access to a secret: NAME, or source=NAME with target=, uid=, gid= or mode=, separated by commas (repeatable)")
-	f.StringArrayVar(&configs, "config", nil, "give access to a config: NAME, or source=NAME with target=, uid=, gid= or mode=, separated by commas (repeatable)")
-	_ = cmd.RegisterFlagCompletionFunc("secret", c.completeBlobs(spec.KindSecret))
-	_ = cmd.RegisterFlagCompletionFunc("config", c.completeBlobs(spec.KindConfig))
-	_ = cmd.RegisterFlagCompletionFunc("network", c.complete(c.networkNames))
-	_ = cmd.RegisterFlagCompletionFunc("endpoint-mode", cobra.FixedCompletions([]string{"vip", "dnsrr"}, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("mode", cobra.FixedCompletions(modes, cobra.ShellCompDirectiveNoFileComp))
-	completeConditions(cmd)
+	flags = serviceflags.Add(cmd, serviceflags.Create, c.api)
 	return cmd
 }
 
-const (
-	placementPrefHelp    = "placement preference, spread=node.labels.KEY: spread replicas evenly over the label's values (repeatable; the first label takes priority)"
-	restartConditionHelp = "restart when condition is met: any (default), on-failure or none"
-	restartWindowHelp    = "how long a task must run to count as started successfully; this resets its restart count (default 10s)"
-)
-
-var modes = []string{spec.ModeReplicated, spec.ModeGlobal, spec.ModeReplicatedJob, spec.ModeGlobalJob}
-
 func global(mode string) bool { return spec.ServiceSpec{Mode: mode}.Global() }
 func job(mode string) bool    { return spec.ServiceSpec{Mode: mode}.Job() }
-
-func completeConditions(cmd *cobra.Command) {
-	_ = cmd.RegisterFlagCompletionFunc("restart-condition", cobra.FixedCompletions([]string{spec.RestartAny, spec.RestartOnFailure, spec.RestartNone}, cobra.ShellCompDirectiveNoFileComp))
-}
-
-// spreads reads placement preferences, of which there is one strategy.
-func spreads(prefs []string) ([]string, error) {
-	var out []string
-	for _, p := range prefs {
-		d, ok := strings.CutPrefix(p, "spread=")
-		if !ok {
-			return nil, fmt.Errorf("placement preference %q: use spread=node.labels.KEY", p)
-		}
-		if err := spec.ValidateSpread(d); err != nil {
-			return nil, err
-		}
-		out = append(out, d)
-	}
-	return out, nil
-}
 
 // convergeAll is converge for one service after the other, unless the user does not wait.
 func (c *cli) convergeAll(ctx context.Context, ss []*shoalv1.Service, detach, quiet bool) error {
@@ -443,6 +144,9 @@ func (c *cli) warn(faults []*shoalv1.NodeFault) {
 }
 
 func desired(s *shoalv1.Service) int { return client.Desired(s) }
+
+// modeAttached is what lists show as the mode of a service of attached containers.
+const modeAttached = "attached"
 
 func serviceMode(s *shoalv1.Service) string {
 	if len(s.GetSpec().GetAttach()) > 0 {
@@ -530,7 +234,7 @@ func (c *cli) serviceListing() *serviceListing {
 				return slices.ContainsFunc(s.GetSpec().GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return l.nets.Of(a.Network) == v || a.Network == v })
 			},
 		},
-		values: map[string][]string{"mode": append(slices.Clone(modes), modeAttached, spec.EndpointModeVIP, spec.EndpointModeDNSRR)},
+		values: map[string][]string{"mode": append(slices.Clone(serviceflags.Modes), modeAttached, spec.EndpointModeVIP, spec.EndpointModeDNSRR)},
 		fields: map[string]func(service) string{
 			"Image": func(s service) string { return image(s.GetSpec().GetTask()) },
 		},

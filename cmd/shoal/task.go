@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -46,11 +47,10 @@ func (c *cli) createInto(ctx context.Context, req *shoalv1.CreateTaskRequest, fi
 }
 
 func (c *cli) runCmd() *cobra.Command {
-	var tf taskFlags
-	var detach, remove, stdin, tty, quiet bool
+	var flags *serviceflags.Flags
+	var detach, remove, stdin, quiet bool
 	proxy := true
 	var restart, cidfile string
-	var stopTimeout int
 	var volumesFrom []string
 	var platform platformFlag
 	var publishAll bool
@@ -81,40 +81,29 @@ and 127 if it isn't found. With -d it prints the task's ID.`,
 			if err := platform.parse(cmd); err != nil {
 				return err
 			}
-			image, args := imageArgs(cmd, args)
-			tf.stopGrace = time.Duration(stopTimeout) * time.Second
-			if req.Spec, err = tf.spec(args); err != nil {
+			given, err := flags.Task(args)
+			if err != nil {
 				return usageError(cmd, err)
 			}
-			tf.image.entrypointGiven = cmd.Flags().Changed("entrypoint")
-			if err := c.setContainer(req.Spec, &tf.image, "run", image, args, false, tf.health.none); err != nil {
-				return usageError(cmd, err)
-			}
-			req.Spec.Attach, req.Spec.Stdin, req.Spec.Tty, req.Spec.AutoRemove = !detach, stdin, tty, remove
+			req.Spec, req.Networks, req.Ports = given.Spec, given.Networks, given.Ports
+			req.Spec.Attach, req.Spec.Stdin, req.Spec.AutoRemove = !detach, stdin, remove
 			if req.Spec.Restart = restart; restart == spec.RestartNo {
 				req.Spec.Restart = ""
 			}
-			if tty {
+			if req.Spec.Tty {
 				req.Spec.Env = append([]string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}, req.Spec.Env...)
 			}
-			if !detach && tty {
+			if !detach && req.Spec.Tty {
 				if _, err := c.ownTerminal(stdin); err != nil {
 					return err
 				}
 			}
-			if shares := tf.sharedWith(); shares != "" {
-				if err := c.shareNetwork(cmd.Context(), req, &tf, shares, publishAll); err != nil {
+			if given.SharesWith != "" {
+				if err := c.shareNetwork(cmd.Context(), req, given.SharesWith, publishAll); err != nil {
 					return usageErrorOf(cmd, err)
 				}
-			} else if req.Networks, err = tf.attachments(); err != nil {
-				return usageError(cmd, err)
 			}
-			ports, err := client.ParsePublishes(tf.publish, spec.PortHost)
-			if err != nil {
-				return usageError(cmd, err)
-			}
-			req.Ports = api.Ports(ports)
-			if req.Name == "" && len(tf.links) > 0 {
+			if req.Name == "" && len(req.Spec.Links) > 0 {
 				req.Name = "task-" + spec.NewID()[:6]
 			}
 			if req.Spec.NetworkOf == "" {
@@ -134,7 +123,7 @@ and 127 if it isn't found. With -d it prints the task's ID.`,
 				return err
 			}
 			if publishAll {
-				more, err := c.exposed(cmd.Context(), req, tf.expose)
+				more, err := c.exposed(cmd.Context(), req, req.Spec.Expose)
 				if err != nil {
 					return err
 				}
@@ -156,24 +145,17 @@ and 127 if it isn't found. With -d it prints the task's ID.`,
 	f.StringVar(&restart, "restart", spec.RestartNo, "restart policy to apply when the task exits: no, on-failure[:ATTEMPTS], always or unless-stopped")
 	f.BoolVar(&remove, "rm", false, "automatically remove the task and its output when it exits")
 	f.BoolVarP(&stdin, "interactive", "i", false, "keep standard input open")
-	f.BoolVarP(&tty, "tty", "t", false, "allocate a pseudo-terminal")
 	f.StringVar(&cidfile, "cidfile", "", "write the task ID to a new file")
 	f.BoolVar(&proxy, "sig-proxy", true, "proxy received signals to the process (without -d)")
 	f.BoolVarP(&quiet, "quiet", "q", false, "accepted for compatibility with Docker; the pull output is never shown")
 	_ = f.MarkHidden("quiet")
 	f.StringVar(&req.Name, "name", "", "task name, which is also its DNS name")
 	f.StringVar(&req.Node, "node", "", "node to run the task on (default: this one)")
-	f.StringArrayVarP(&tf.publish, "publish", "p", nil, "publish a port of the task on its node: TARGET, PUBLISHED:TARGET or ADDRESS:PUBLISHED:TARGET, with an optional /PROTOCOL (repeatable)")
-	f.StringVar(&tf.ip, "ip", "", "IPv4 or IPv6 address on the first network (default: a free one)")
-	f.IntVar(&stopTimeout, "stop-timeout", int(spec.DefaultStopGrace/time.Second), "seconds to wait before force killing the task")
 	f.BoolVarP(&publishAll, "publish-all", "P", false, "publish all exposed ports to free ports of the node")
 	f.StringArrayVar(&volumesFrom, "volumes-from", nil, "mount the volumes of another container, TASK[:ro] (repeatable)")
 	platform.add(f)
-	tf.add(f, "h")
-	tf.image.add(f, false)
-	tf.resources.add(f, false)
+	flags = serviceflags.Add(cmd, serviceflags.Run, c.api)
 	f.Bool("help", false, "help for run") // -h is Docker's for --hostname
-	_ = cmd.RegisterFlagCompletionFunc("network", c.complete(c.networkNames))
 	_ = cmd.RegisterFlagCompletionFunc("node", c.complete(c.nodeNames))
 	_ = cmd.RegisterFlagCompletionFunc("restart", cobra.FixedCompletions([]string{spec.RestartNo, spec.RestartOnFailure, spec.RestartAlways, spec.RestartUnlessStopped}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -403,7 +385,7 @@ func (c *cli) pointTo(ctx context.Context, ref string, err error, how string) er
 
 func (c *cli) execCmd() *cobra.Command {
 	start := &shoalv1.ExecRequest_Start{}
-	var env taskFlags
+	var flags *serviceflags.Flags
 	cmd := &cobra.Command{
 		Use: "exec [flags] TASK COMMAND [ARG...]", Short: "Execute a command in a running task", Args: cobra.ArbitraryArgs,
 		Long: `Exec runs a command in a task on any node, and returns the command's exit status. The status
@@ -421,6 +403,12 @@ replica, such as web.1. With -d the command runs in the background until it or t
 			if len(args) < 2 {
 				return usageError(cmd, fmt.Errorf("exec takes a task and a command, like: shoal exec c1 ip addr"))
 			}
+			given, err := flags.Task(args[1:])
+			if err != nil {
+				return usageError(cmd, err)
+			}
+			ts := given.Spec
+			start.Command, start.Env, start.Dir, start.User, start.Tty = ts.Command, ts.Env, ts.Dir, ts.User, ts.Tty
 			if start.Detach && (start.Stdin || start.Tty) {
 				return usageError(cmd, fmt.Errorf("exec -d can't be combined with -i or -t"))
 			}
@@ -431,11 +419,7 @@ replica, such as web.1. With -d the command runs in the background until it or t
 			if t.Node == "" || ended(t) {
 				return fmt.Errorf("task %s is %s: exec needs a running task", t.Name, t.GetStatus().GetState())
 			}
-			ts, err := env.spec(args[1:])
-			if err != nil {
-				return usageError(cmd, err)
-			}
-			start.Task, start.Command, start.Env, start.Dir, start.User = t.Id, ts.Command, ts.Env, spec.Text(start.Dir), spec.Text(start.User)
+			start.Task = t.Id
 			err = c.exec(cmd.Context(), t.Node, start)
 			var lost *lostError
 			if errors.As(err, &lost) {
@@ -451,10 +435,6 @@ replica, such as web.1. With -d the command runs in the background until it or t
 	f.SetInterspersed(false)
 	f.BoolVarP(&start.Detach, "detach", "d", false, "detached mode: run the command in the background")
 	f.BoolVarP(&start.Stdin, "interactive", "i", false, "keep standard input open")
-	f.BoolVarP(&start.Tty, "tty", "t", false, "allocate a pseudo-terminal")
-	f.StringArrayVarP(&env.env, "env", "e", nil, "set an environment variable, KEY=VALUE, or only KEY to use this shell's value (repeatable)")
-	f.StringArrayVar(&env.envFile, "env-file", nil, "read in a file of environment variables, one KEY=VALUE per line")
-	f.StringVarP(&start.Dir, "workdir", "w", "", "working directory of the command")
-	f.StringVarP(&start.User, "user", "u", "", "user name or UID, and optionally group: NAME[:GROUP]")
+	flags = serviceflags.Add(cmd, serviceflags.Exec, c.api)
 	return cmd
 }

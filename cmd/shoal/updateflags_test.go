@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -32,14 +34,18 @@ func TestOrderFlag(t *testing.T) {
 		{"--update-order start-first", nil, nil, spec.StartFirst, false},
 		{"--update-order stop-first", &spec.UpdateConfig{Order: spec.StartFirst, Overlap: true}, mounts, spec.StopFirst, false},
 	} {
-		var p policyFlags
 		cmd := &cobra.Command{}
-		p.add(cmd, "update")
+		flags := serviceflags.Add(cmd, serviceflags.Update, nil)
 		if err := cmd.ParseFlags(strings.Fields(k.args)); err != nil {
 			t.Fatal(err)
 		}
 		s := spec.Service{Spec: spec.ServiceSpec{Task: spec.TaskSpec{Container: spec.Container{Image: "postgres", Mounts: k.mounts}}}}
-		s.Spec.Update = api.ToUpdateConfig(p.apply(api.UpdateConfig(k.was), api.TaskSpec(s.Spec.Task)))
+		s.Spec.Update = k.was
+		edit := client.EditService(api.Service(s, 0))
+		if _, err := flags.Update(t.Context(), edit, nil); err != nil {
+			t.Fatal(err)
+		}
+		s.Spec.Update = api.ToUpdateConfig(edit.Spec.Update)
 		if got := s.Spec.UpdatePolicy(); got.Order != k.order || got.Parallelism != 1 && k.was == nil || s.Spec.Update != nil && s.Spec.Update.Overlap != k.refuse {
 			t.Errorf("%q after %+v: %+v, want %s", k.args, k.was, s.Spec.Update, k.order)
 		}

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -52,11 +53,11 @@ func (c *cli) volumeCreate() *cobra.Command {
 					return err
 				}
 			}
-			l, err := labels(labelArgs)
+			l, err := keyvalue.Labels(labelArgs)
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			opts, err := labels(optArgs)
+			opts, err := keyvalue.Labels(optArgs)
 			if err == nil {
 				err = spec.ValidateVolumeOptions(opts)
 			}

@@ -172,14 +172,6 @@ func (c *cli) followDrain(ctx context.Context, d *drain, detach, quiet bool) err
 	return nil
 }
 
-const onMissingVolumeHelp = "what a replica does if the node with its volume can't take it: wait, or empty (start elsewhere without the data)"
-
-func addOnMissingVolume(cmd *cobra.Command, value *string) {
-	cmd.Flags().StringVar(value, "on-missing-volume", spec.MissingVolumeWait, onMissingVolumeHelp)
-	_ = cmd.RegisterFlagCompletionFunc("on-missing-volume",
-		cobra.FixedCompletions([]string{spec.MissingVolumeWait, spec.MissingVolumeEmpty}, cobra.ShellCompDirectiveNoFileComp))
-}
-
 // warnOfVolumes says what becomes of a service's data when its node can't take the replica.
 func (c *cli) warnOfVolumes(ctx context.Context, svc *shoalv1.Service) {
 	s, err := api.ToService(svc)

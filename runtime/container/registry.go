@@ -19,6 +19,8 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"github.com/containerd/containerd/v2/core/remotes/docker/config"
 	"github.com/distribution/reference"
+
+	"github.com/shoalnet/shoal/internal/registryauth"
 )
 
 // RegistryConfig says how images are fetched.
@@ -102,18 +104,10 @@ func (c RegistryConfig) insecure(ctx context.Context, host string) bool {
 }
 
 // Auth is what docker's X-Registry-Auth holds.
-type Auth struct {
-	Username      string `json:"username,omitempty"`
-	Password      string `json:"password,omitempty"`
-	IdentityToken string `json:"identitytoken,omitempty"`
-	ServerAddress string `json:"serveraddress,omitempty"`
-}
+type Auth = registryauth.Auth
 
 // EncodeAuth is the form in which it is handed on.
-func EncodeAuth(a Auth) string {
-	b, _ := json.Marshal(a)
-	return base64.URLEncoding.EncodeToString(b)
-}
+func EncodeAuth(a Auth) string { return registryauth.Encode(a) }
 
 func decodeAuth(s string) (a Auth, err error) {
 	if s == "" {

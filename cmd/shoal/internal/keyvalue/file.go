@@ -1,4 +1,4 @@
-package main
+package keyvalue
 
 import (
 	"fmt"
@@ -9,9 +9,9 @@ import (
 	"github.com/shoalnet/shoal/internal/textfile"
 )
 
-// readText returns the text of a file that a person wrote, which is UTF-8, or UTF-16 with a
+// ReadText returns the text of a file that a person wrote, which is UTF-8, or UTF-16 with a
 // byte order mark. Other encodings are refused, as in Docker, because they would be misread.
-func readText(file string) (string, error) {
+func ReadText(file string) (string, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return "", err
@@ -35,12 +35,12 @@ func textLines(text string, yield func(n int, line string) error) error {
 	return nil
 }
 
-// fileLines returns the KEY=value and KEY lines of files, without blank lines and comments.
+// FileLines returns the KEY=value and KEY lines of files, without blank lines and comments.
 // As in Docker, what is behind the = is the value as it is, with its spaces and quotes.
-func fileLines(flag string, files []string) ([]string, error) {
+func FileLines(flag string, files []string) ([]string, error) {
 	var out []string
 	for _, file := range files {
-		text, err := readText(file)
+		text, err := ReadText(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", flag, err)
 		}

@@ -1,4 +1,4 @@
-package main
+package serviceflags
 
 import (
 	"testing"
@@ -9,12 +9,11 @@ import (
 
 func TestNoGraceIsNotTheDefault(t *testing.T) {
 	for given, want := range map[time.Duration]time.Duration{0: time.Millisecond, time.Microsecond: time.Millisecond, time.Minute: time.Minute} {
-		tf := taskFlags{stopGrace: given}
-		wire, err := tf.spec([]string{"true"})
+		s, err := created(t, "--stop-grace-period", given.String(), "--", "true")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := api.ToTaskSpec(wire); err != nil || got.Grace() != want {
+		if got, err := api.ToTaskSpec(s.Task); err != nil || got.Grace() != want {
 			t.Errorf("a grace period of %s becomes %s (%v), want %s", given, got.Grace(), err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package serviceflags
 
 import "time"
 

@@ -1,4 +1,4 @@
-package main
+package keyvalue
 
 import (
 	"encoding/binary"
@@ -27,7 +27,7 @@ func TestEnvFile(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return fileLines("--env-file", []string{file})
+		return FileLines("--env-file", []string{file})
 	}
 	for how, saved := range map[string]string{
 		"as it is": text, "with a BOM": "\uFEFF" + text, "with CR LF": strings.ReplaceAll(text, "\n", "\r\n"), "with CR": strings.ReplaceAll(text, "\n", "\r"),
@@ -56,7 +56,7 @@ func FuzzFileLines(f *testing.F) {
 		if err := os.WriteFile(file, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		lines, err := fileLines("--env-file", []string{file})
+		lines, err := FileLines("--env-file", []string{file})
 		if err != nil && !strings.Contains(err.Error(), file) {
 			t.Errorf("%v names no file", err)
 		}
@@ -66,22 +66,4 @@ func FuzzFileLines(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestEntrypointWords(t *testing.T) {
-	for in, want := range map[string][]string{
-		"nginx -g 'daemon off;'": {"nginx", "-g", "daemon off;"}, `/my\ prog "a b"`: {"/my prog", "a b"}, "": {""}, " ": {""}, "/docker-entrypoint.sh": {"/docker-entrypoint.sh"},
-	} {
-		flags := containerFlags{entrypoint: in, entrypointGiven: true, service: true}
-		if c, err := flags.container("nginx"); err != nil || !slices.Equal(c.Entrypoint, want) {
-			t.Errorf("%q: %q, %v; want %q", in, c.Entrypoint, err, want)
-		}
-		flags.service = false // run takes one program, as in Docker
-		if c, err := flags.container("nginx"); err != nil || !slices.Equal(c.Entrypoint, []string{in}) {
-			t.Errorf("run: %q, %v; want %q", c.Entrypoint, err, in)
-		}
-	}
-	if _, err := entrypointWords("nginx -g 'daemon off;"); err == nil || !strings.Contains(err.Error(), "--entrypoint") {
-		t.Errorf("an open quote: %v", err)
-	}
 }
