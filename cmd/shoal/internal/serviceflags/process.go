@@ -58,7 +58,7 @@ var processSettings = []setting{
 
 func setStopGrace(d *draft, grace time.Duration) error {
 	if d.updating() || !d.attached() { // attached containers get no default: Shoal doesn't stop them
-		d.Spec.Task.StopGraceMs = graceMs(grace)
+		d.Spec.Task.StopGraceMs = spec.ExplicitDuration(grace).Milliseconds()
 	}
 	return nil
 }
