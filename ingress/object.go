@@ -270,7 +270,7 @@ func (o Route) label() string     { return "host route " + o.Addr.String() }
 func (o Private) label() string   { return "private " + o.Addr.String() }
 func (o Port) label() string      { return "port " + portName(o.Addr, o.Published, o.Protocol, Is6(o)) }
 func (o Holder) label() string {
-	return "port " + o.port() + " is free"
+	return "publishing of port " + o.port()
 }
 func (o Kept) label() string {
 	return "others' port " + portName(o.Addr, o.Published, o.Protocol, Is6(o))

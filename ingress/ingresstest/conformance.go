@@ -260,7 +260,7 @@ func held(t *testing.T, w World) {
 			t.Fatalf("held: %v", err)
 		}
 		ops := Plan(t, d, want)
-		if len(ops) != 1 || ops[0].Verb != ingress.Refuse || ops[0].Object() != "service web: port 8080/tcp is free" {
+		if len(ops) != 1 || ops[0].Verb != ingress.Refuse || ops[0].Object() != "service web: publishing of port 8080/tcp" {
 			t.Fatalf("held: left are %v", ops)
 		}
 	}
