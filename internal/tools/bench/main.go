@@ -37,6 +37,7 @@ type bench struct {
 	seconds            int
 	fastPath           string
 	compare            bool
+	streams            bool
 }
 
 func main() {
@@ -49,6 +50,7 @@ func main() {
 	onlyOverlay := flag.Bool("overlay", false, "measure traffic between nodes alone, in short samples, beside plain VXLAN, alone and with a bridge, and Docker's overlay")
 	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path for traffic: auto, network or off")
 	flag.BoolVar(&b.compare, "compare", true, "with -overlay: measure plain VXLAN and Docker's overlay, too")
+	flag.BoolVar(&b.streams, "streams", true, "without -overlay: measure traffic between tasks, too")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
 	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,500,2000")
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
@@ -157,8 +159,10 @@ func (b *bench) run() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := b.traffic(say, addr); err != nil {
-		return err
+	if b.streams {
+		if err := b.traffic(say, addr); err != nil {
+			return err
+		}
 	}
 	if err := b.ports(say); err != nil {
 		return err
