@@ -44,7 +44,7 @@ type Change struct{ Netns, Table string }
 type Target struct {
 	Dataplane
 	quiet  *quiet
-	ledger ledger
+	ledger *ledger // a pointer keeps Target comparable
 }
 
 // quiet is of what Diff had nothing to say last.
@@ -61,12 +61,12 @@ func (Target) Same(a, b State) bool {
 }
 
 // NewTarget makes a Target.
-func NewTarget(d Dataplane) Target { return Target{d, &quiet{}, ledger{}} }
+func NewTarget(d Dataplane) Target { return Target{d, &quiet{}, &ledger{}} }
 
 // Apply implements reconcile.Target.
 func (t Target) Apply(ctx context.Context, op reconcile.Op) error {
 	err := t.Dataplane.Apply(ctx, op)
-	if op, ok := op.(Op); ok {
+	if op, ok := op.(Op); ok && t.ledger != nil {
 		t.ledger.applied(op, err)
 	}
 	return err
