@@ -116,7 +116,7 @@ func (e *exporter) write(name string, fi fs.FileInfo) error {
 	}
 	h.Uname, h.Gname, h.AccessTime, h.ChangeTime = "", "", time.Time{}, time.Time{}
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok && !fi.IsDir() && st.Nlink > 1 {
-		key := [2]uint64{st.Dev, st.Ino}
+		key := [2]uint64{uint64(st.Dev), st.Ino}
 		if first, ok := e.seen[key]; ok {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 			return e.tw.WriteHeader(h)

@@ -172,7 +172,7 @@ func settle(dir string) error {
 		return err
 	}
 	defer f.Close()
-	if err := unix.Syncfs(int(f.Fd())); err != nil {
+	if err := syncfs(int(f.Fd())); err != nil {
 		return fmt.Errorf("write the copy to the disk: %w", err)
 	}
 	return nil

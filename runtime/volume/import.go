@@ -175,7 +175,7 @@ func (i *importer) extract(h *tar.Header, data io.Reader) error {
 		return fail(unix.Linkat(int(from.Fd()), path.Base(to), dir, base, 0)) // attributes are those of the first
 	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:
 		kind := map[byte]uint32{tar.TypeChar: unix.S_IFCHR, tar.TypeBlock: unix.S_IFBLK, tar.TypeFifo: unix.S_IFIFO}[h.Typeflag]
-		err = unix.Mknodat(dir, base, kind|0o600, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))))
+		err = mknodat(dir, base, kind|0o600, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))))
 	default:
 		return fail(fmt.Errorf("entries of type %q are not supported", h.Typeflag))
 	}

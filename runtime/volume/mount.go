@@ -35,7 +35,7 @@ func unmount(dir string) error {
 			return err
 		}
 		// Detached, so that a server that does not answer holds nobody up.
-		if err := unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
+		if err := detach(dir); err != nil {
 			return fmt.Errorf("unmount %s: %w", dir, err)
 		}
 	}
