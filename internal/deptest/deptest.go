@@ -75,6 +75,9 @@ var Rules = []Rule{
 	{From: "...", To: "github.com/anishathalye/porcupine", Except: []string{"./internal/chaos/history"},
 		Why: "history hides porcupine"},
 	{From: "...", To: "github.com/spf13/cobra", Except: []string{"./cmd/shoal/..."}, Why: "the command line is cmd/shoal's"},
+	{From: "...", To: "golang.org/x/exp/apidiff", Except: []string{"./internal/tools/compat"},
+		Why: "only compat compares exported names"},
+	{From: "./internal/tools/compat", To: "./...", Why: "the checker must build when what it checks doesn't"},
 	{From: "...", To: "testing", Why: "no test code in the binary"},
 }
 

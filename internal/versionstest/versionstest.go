@@ -1,5 +1,12 @@
 // Package versionstest builds programs of an older Shoal, from its history, for tests of
-// what old and new builds make of each other.
+// what old and new builds make of each other. It builds each feature level from the commit in [Levels].
+//
+// TestOldestAndNewest of control/state compares the current build with the oldest build that has a level. Both apply
+// the same log, which contains every kind of command. Their state must be the same after each entry, and also after
+// each loads the other's snapshot. Builds of level 0 aren't compared: they skip log entries that they can't decode.
+//
+// TestUpgrade of integration upgrades a cluster from the oldest build to the current one under load. Half-way, it
+// downgrades a node and upgrades it again.
 package versionstest
 
 import (

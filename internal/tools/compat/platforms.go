@@ -1,0 +1,44 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// portable are the packages that build for macOS and Windows: those for programs, and those that did in a release.
+var portable = []string{
+	"./client", "./api/...", "./spec",
+	"./gossip/gossiptest", "./reconcile/...", "./requests", "./ui/uitest",
+}
+
+// platforms has the packages that must build for each platform besides linux/amd64.
+var platforms = []struct {
+	name     string
+	packages []string
+}{
+	{"darwin/arm64", slices.Concat(portable, []string{
+		"./control/state", "./dns/dnstest", "./gossip", "./ingress", "./ingress/ingresstest", "./ipam", "./overlay",
+		"./overlay/overlaytest", "./peer", "./runtime/volume", "./vip",
+	})},
+	{"windows/amd64", portable},
+	{"linux/arm64", []string{"./..."}},
+}
+
+// builds returns an error for each of the packages that doesn't build for a platform.
+func (t *tree) builds(platform string, patterns []string) error {
+	pkgs, err := t.load(platform, patterns...)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, p := range pkgs {
+		if !p.DepOnly && p.err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", p.ImportPath, p.err))
+		}
+	}
+	if len(errs) > 0 {
+		errs = append(errs, errors.New("move what needs one system into a file with a build constraint"))
+	}
+	return errors.Join(errs...)
+}
