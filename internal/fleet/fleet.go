@@ -4,6 +4,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/runtime"
 )
 
 // Node is one agent.
@@ -43,6 +45,9 @@ type Config struct {
 	// change by themselves, twice a minute instead of every second. Two cores have no time for more.
 	Calm bool
 	Log  *slog.Logger
+
+	ControlPort, GossipPort int            // 0: the default
+	Images                  runtime.Images // nil: tasks have no images
 }
 
 // New prepares an agent with an address of this machine.
@@ -54,7 +59,9 @@ func New(name string, addr netip.Addr, cfg Config) (*Node, error) {
 		poll, ping = 30*time.Second, time.Second
 	}
 	a, err := agent.New(agent.Config{
-		NodeName: name, DataDir: filepath.Join(cfg.Dir, name), Socket: n.Socket, Instance: "shoal", ControlPort: agent.DefaultControlPort, GossipPort: agent.DefaultGossipPort,
+		NodeName: name, DataDir: filepath.Join(cfg.Dir, name), Socket: n.Socket, Instance: "shoal",
+		ControlPort: cmp.Or(cfg.ControlPort, agent.DefaultControlPort), Images: cfg.Images,
+		GossipPort:    cmp.Or(cfg.GossipPort, agent.DefaultGossipPort),
 		AdvertiseAddr: addr.String(), Version: "fleet", Runtime: newMachine(addr, kernel), Overlay: kernel, VIP: n.balancers,
 		Cleanup:    func() error { return nil },
 		HostRoutes: func() []netip.Prefix { return nil }, Upstreams: func() []netip.AddrPort { return nil }, SearchDomains: func() []string { return nil },
