@@ -93,6 +93,7 @@ func (t TaskSpec) Clone() TaskSpec {
 	t.Secrets, t.Configs = slices.Clone(t.Secrets), slices.Clone(t.Configs)
 	if t.Health != nil {
 		h := *t.Health
+		h.Exec = slices.Clone(h.Exec)
 		t.Health = &h
 	}
 	return t
