@@ -49,6 +49,9 @@ var healthSettings = []setting{
 	},
 	rule{tasks, func(d *draft) (err error) {
 		d.Spec.Task.Health, err = d.health.apply(d.Spec.Task.Health)
+		if d.health.none && d.container.Image != "" { // a task without a check of its own runs the image's
+			d.Spec.Task.Health = api.HealthCheck(&spec.HealthCheck{Disabled: true})
+		}
 		return err
 	}},
 }
@@ -77,6 +80,9 @@ func (h *healthFlags) apply(have *shoalv1.HealthCheck) (*shoalv1.HealthCheck, er
 	is := spec.HealthCheck{
 		Command: cmp.Or(spec.Text(h.Command), was.Command), Interval: cmp.Or(h.Interval, was.Interval), Timeout: cmp.Or(h.Timeout, was.Timeout),
 		StartPeriod: cmp.Or(h.StartPeriod, was.StartPeriod), StartInterval: cmp.Or(h.StartInterval, was.StartInterval), Retries: cmp.Or(h.Retries, was.Retries),
+	}
+	if h.Command == "" {
+		is.Exec = was.Exec
 	}
 	checked := is
 	checked.Command = cmp.Or(is.Command, "the image's") // without an image the managers refuse that

@@ -41,3 +41,18 @@ func TestHealthFlags(t *testing.T) {
 		}
 	}
 }
+
+// A check without a shell comes from a stack file or from Docker's API.
+func TestUpdateOfExecCheck(t *testing.T) {
+	was := mustCreate(t, "")
+	was.Task.Health = &shoalv1.HealthCheck{Exec: []string{"check"}, Retries: 2}
+	for line, want := range map[string]*shoalv1.HealthCheck{
+		"--health-interval 1s": {Exec: []string{"check"}, Retries: 2, IntervalMs: 1000},
+		"--health-cmd other":   {Command: "other", Retries: 2},
+		"--no-healthcheck":     {Disabled: true},
+	} {
+		if got, _, err := updated(t, was, line); err != nil || !proto.Equal(got.Task.Health, want) {
+			t.Errorf("%s: %v, %v; want %v", line, got.Task.Health, err, want)
+		}
+	}
+}

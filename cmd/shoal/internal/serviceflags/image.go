@@ -20,7 +20,7 @@ import (
 var imageSettings = []setting{
 	value[bool]{
 		name: "with-registry-auth", passive: true, help: "send registry authentication details to the nodes",
-		set: func(d *draft, send bool) error { d.flags.registryAuth = send; return nil },
+		set: setRegistryAuth,
 	},
 	value[bool]{
 		name: "no-resolve-image", passive: true, help: "don't query the registry to pin the image to its current digest",
@@ -33,6 +33,21 @@ var imageSettings = []setting{
 		update: variant{help: "when to pull the image: always, missing or never"},
 		set:    inContainer(func(c *spec.Container, when string) error { c.Pull = when; return nil }),
 	},
+}
+
+// setRegistryAuth notes that logins are to be sent. An update that keeps the image renews the service's login, if the
+// user has one.
+func setRegistryAuth(d *draft, send bool) error {
+	d.flags.registryAuth = send
+	if !send || !d.updating() || d.container.Image == "" || d.flags.cmd.Flags().Changed("image") {
+		return nil
+	}
+	login, err := logins.ForImage(d.container.Image)
+	if err != nil || login == "" {
+		return err
+	}
+	d.container.RegistryAuth = login
+	return d.storeContainer()
 }
 
 // checkTask completes a new task with its container, and validates it.
@@ -56,9 +71,6 @@ var checkTask = rule{Create | Run, func(d *draft) (err error) {
 		if d.container.RegistryAuth, err = logins.ForImage(image); err != nil {
 			return err
 		}
-	}
-	if d.health.none {
-		d.Spec.Task.Health = api.HealthCheck(&spec.HealthCheck{Disabled: true})
 	}
 	task, err := api.ToTaskSpec(d.Spec.Task)
 	if err != nil {
