@@ -25,7 +25,7 @@ var platforms = []struct {
 	{"linux/arm64", []string{"./..."}},
 }
 
-// builds returns an error for each of the packages that doesn't build for a platform.
+// builds returns the reasons why packages don't build for a platform, each with the first package that it stops.
 func (t *tree) builds(platform string, patterns []string) error {
 	pkgs, err := t.load(platform, patterns...)
 	if err != nil {
@@ -33,7 +33,8 @@ func (t *tree) builds(platform string, patterns []string) error {
 	}
 	var errs []error
 	for _, p := range pkgs {
-		if !p.DepOnly && p.err != nil {
+		known := func(err error) bool { return errors.Is(err, p.err) }
+		if !p.DepOnly && p.err != nil && !slices.ContainsFunc(errs, known) {
 			errs = append(errs, fmt.Errorf("%s: %w", p.ImportPath, p.err))
 		}
 	}
