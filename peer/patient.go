@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -22,7 +21,7 @@ func (p *Peer) PatientManagers() *http.Client {
 		if err != nil {
 			return nil, err
 		}
-		if err := watchMachine(c.Conn.(*tls.Conn).NetConn().(*net.TCPConn)); err != nil {
+		if err := watchMachine(c.tcp()); err != nil {
 			c.Close()
 			return nil, &HandshakeError{addr, fmt.Errorf("turn on TCP keepalives: %w", err)}
 		}

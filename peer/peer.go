@@ -117,6 +117,9 @@ type Conn struct {
 	once     sync.Once
 }
 
+// tcp returns the TCP connection below one that was dialed.
+func (c *Conn) tcp() *net.TCPConn { return c.Conn.(*tls.Conn).NetConn().(*net.TCPConn) }
+
 // Caller is who is at the other end, by certificate and node list as they were
 // when the connection was made.
 func (c *Conn) Caller() Caller { return c.caller }
