@@ -518,7 +518,7 @@ func (m *Manager) verify() error {
 	m.mu.Lock()
 	fresh := time.Since(m.verified) < m.cfg.Tuning.Heartbeat/3
 	m.mu.Unlock()
-	if fresh {
+	if fresh && m.raft.State() == raft.Leader { // a leader that hands over is replaced without that time
 		return nil
 	}
 	at := time.Now()
