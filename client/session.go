@@ -134,7 +134,7 @@ func (settle) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 			case code != 0 && connect.CodeOf(err) == code:
 				return made, nil // by the earlier call
 			case !isCut(err) && !IsRetryable(err):
-				return nil, err
+				return nil, afterCut(err)
 			}
 		}
 		return nil, unknown
@@ -200,11 +200,31 @@ func repeatable(procedure string) bool {
 // moment, so that the same call may succeed later.
 func IsRetryable(err error) bool { return err != nil && away(err) }
 
-// sure makes a call, which may be made twice, until something answers that knows what
-// came of it; cut tells that it was not the first.
+// afterCut returns the error of a repeated change, with its code, as one whose outcome is unknown. The
+// first try may have made the change, whatever has kept the repetition from making it.
+func afterCut(err error) error {
+	if err == nil || isCut(err) {
+		return err
+	}
+	open := connect.NewWireError(connect.CodeOf(err), fmt.Errorf(
+		"%s; the answer to an earlier try was lost, so the change may or may not have been made", Message(err)))
+	open.Meta().Set(peer.UnknownHeader, "1")
+	return open
+}
+
+// sure is repeat for a change whose error says nothing about earlier tries.
 func sure[T any](ctx context.Context, call func() (T, error)) (v T, cut bool, err error) {
+	if v, cut, err = repeat(ctx, func(bool) (T, error) { return call() }); cut {
+		err = afterCut(err)
+	}
+	return v, cut, err
+}
+
+// repeat makes a call that may be made twice, until it gets an answer or has waited too long. cut reports
+// whether the answer to an earlier try was lost.
+func repeat[T any](ctx context.Context, call func(cut bool) (T, error)) (v T, cut bool, err error) {
 	for since := time.Now(); ; {
-		v, err = call()
+		v, err = call(cut)
 		if !isCut(err) && (!cut || !IsRetryable(err)) {
 			return v, cut, err
 		}
@@ -224,22 +244,32 @@ func (c *Client) unknown(ctx context.Context, err error, what, see string, look 
 	lerr := look(ctx)
 	switch {
 	case lerr == nil:
-		return fmt.Errorf("%s: %s exists: see '%s'", Message(err), what, see)
+		return &unknownError{fmt.Sprintf("%s: %s exists: see '%s'", Message(err), what, see)}
 	case connect.CodeOf(lerr) == connect.CodeNotFound:
-		return fmt.Errorf("%s: %s was not created", Message(err), what)
+		return &unknownError{fmt.Sprintf("%s: %s was not created, or was removed since", Message(err), what)}
 	}
 	return &unknownError{fmt.Sprintf("%s: it is unknown whether %s was created: check with '%s' when the agent is back", Message(err), what, see)}
 }
 
 // create makes an object, once, whatever happens to the agent meanwhile: the ID in
 // its request is its own, whichever call of it is the one that is heard.
-func create[T any](ctx context.Context, c *Client, what, see string, call func() (*connect.Response[T], error), look func(context.Context) error) (*T, error) {
-	resp, cut, err := sure(ctx, call)
-	if err == nil {
+func create[Q, A any](ctx context.Context, c *Client, what, see string, msg *Q,
+	call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), look func(context.Context) error,
+) (*A, error) {
+	resp, cut, err := repeat(ctx, func(cut bool) (*connect.Response[A], error) {
+		req := connect.NewRequest(msg)
+		if cut {
+			req.Header().Set(peer.RepeatedHeader, "1")
+		}
+		return call(ctx, req)
+	})
+	switch {
+	case err == nil:
 		return resp.Msg, nil
-	}
-	if cut && (isCut(err) || IsRetryable(err)) || ctx.Err() != nil {
-		err = c.unknown(ctx, err, what, see, look)
+	case cut && (isCut(err) || IsRetryable(err)) || ctx.Err() != nil:
+		return nil, c.unknown(ctx, err, what, see, look)
+	case cut && connect.CodeOf(err) != connect.CodeAlreadyExists: // the leader says that only if no try succeeded
+		return nil, afterCut(err)
 	}
 	return nil, err
 }
@@ -247,37 +277,34 @@ func create[T any](ctx context.Context, c *Client, what, see string, call func()
 // CreateService creates a service. It retries if the agent or the leader restarts, and never
 // creates the service twice.
 func (c *Client) CreateService(ctx context.Context, s *shoalv1.ServiceSpec) (*shoalv1.Service, error) {
-	id := spec.NewID()
-	made, err := create(ctx, c, "service "+s.GetName(), "shoal svc ps "+s.GetName(), func() (*connect.Response[shoalv1.CreateServiceResponse], error) {
-		return c.Control.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{Spec: s, Id: id}))
-	}, func(ctx context.Context) error {
-		_, err := c.Services(ctx, id)
+	req := &shoalv1.CreateServiceRequest{Spec: s, Id: spec.NewID()}
+	look := func(ctx context.Context) error {
+		_, err := c.Services(ctx, req.Id)
 		return err
-	})
+	}
+	made, err := create(ctx, c, "service "+s.GetName(), "shoal svc ps "+s.GetName(), req, c.Control.CreateService, look)
 	return made.GetService(), err
 }
 
 // CreateTask creates a task, with retries like CreateService.
 func (c *Client) CreateTask(ctx context.Context, req *shoalv1.CreateTaskRequest) (*shoalv1.Task, error) {
 	req.Id = spec.NewID()
-	made, err := create(ctx, c, "task "+cmp.Or(req.Name, req.Id), "shoal ps -a", func() (*connect.Response[shoalv1.CreateTaskResponse], error) {
-		return c.Control.CreateTask(ctx, connect.NewRequest(req))
-	}, func(ctx context.Context) error {
+	look := func(ctx context.Context) error {
 		_, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Refs: []string{req.Id}, All: true})
 		return err
-	})
+	}
+	made, err := create(ctx, c, "task "+cmp.Or(req.Name, req.Id), "shoal ps -a", req, c.Control.CreateTask, look)
 	return made.GetTask(), err
 }
 
 // CreateNetwork creates a network, with retries like CreateService.
 func (c *Client) CreateNetwork(ctx context.Context, req *shoalv1.CreateNetworkRequest) (*shoalv1.Network, error) {
 	req.Id = spec.NewID()
-	made, err := create(ctx, c, "network "+req.Name, "shoal net ls", func() (*connect.Response[shoalv1.CreateNetworkResponse], error) {
-		return c.Control.CreateNetwork(ctx, connect.NewRequest(req))
-	}, func(ctx context.Context) error {
+	look := func(ctx context.Context) error {
 		_, _, err := c.Networks(ctx, req.Id)
 		return err
-	})
+	}
+	made, err := create(ctx, c, "network "+req.Name, "shoal net ls", req, c.Control.CreateNetwork, look)
 	return made.GetNetwork(), err
 }
 
@@ -319,6 +346,14 @@ func remove[T any](ctx context.Context, call func() (T, error)) error {
 // RemoveService removes a service. One that is gone after a call whose answer was
 // lost was removed by that.
 func (c *Client) RemoveService(ctx context.Context, ref string) error {
+	// By its ID: when the call is repeated, another service may have the name.
+	found, err := c.Services(ctx, ref)
+	if err != nil {
+		return err
+	}
+	if len(found) == 1 {
+		ref = found[0].GetId()
+	}
 	return remove(ctx, func() (*connect.Response[shoalv1.RemoveServiceResponse], error) {
 		return c.Control.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: ref}))
 	})
@@ -360,6 +395,16 @@ func (c *Client) UpdateTask(ctx context.Context, req *shoalv1.UpdateTaskRequest)
 
 // StopTask asks for a task's end. See RemoveService.
 func (c *Client) StopTask(ctx context.Context, req *shoalv1.StopTaskRequest) error {
+	if !spec.IsID(req.GetRef()) {
+		found, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Refs: []string{req.GetRef()}, All: true})
+		if err != nil {
+			return err
+		}
+		if len(found) == 1 {
+			req = proto.CloneOf(req)
+			req.Ref = found[0].GetId()
+		}
+	}
 	return remove(ctx, func() (*connect.Response[shoalv1.StopTaskResponse], error) {
 		return c.Control.StopTask(ctx, connect.NewRequest(req))
 	})

@@ -48,7 +48,7 @@ func (s *service) CreateBlob(ctx context.Context, req *connect.Request[shoalv1.C
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.m.Propose(ctx, state.Command{CreateBlob: &state.CreateBlob{Blob: b}})
+	res, err := s.createOnce(ctx, req.Header(), state.Command{CreateBlob: &state.CreateBlob{Blob: b}}, s.m.Propose)
 	if err := s.unlessMade(err, func(st *state.State) bool {
 		v, err := st.Blob(b.Kind, b.ID)
 		res.Blob = &v

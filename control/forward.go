@@ -175,6 +175,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			// It lost its office in between, and did nothing, or nothing that can't be done again.
 			if lw.open {
 				open = errors.New("this manager lost leadership while processing the request")
+				r.Header.Set(peer.RepeatedHeader, "1")
 			}
 			clear(w.Header())
 		}
@@ -193,6 +194,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			var lost *lostError
 			if last = err; errors.As(err, &lost) {
 				open = err
+				r.Header.Set(peer.RepeatedHeader, "1")
 			}
 			f.forget(addr)
 		}

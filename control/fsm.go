@@ -22,6 +22,8 @@ type fsm struct {
 	log    *slog.Logger
 	events *eventLog
 
+	created creations
+
 	mu      sync.RWMutex
 	st      *state.State
 	changed bell  // of each change
@@ -37,7 +39,8 @@ type fsm struct {
 }
 
 func newFSM(log *slog.Logger) *fsm {
-	return &fsm{log: log, events: newEventLog(), st: state.New(), changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
+	return &fsm{log: log, events: newEventLog(), created: newCreations(), st: state.New(),
+		changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
 }
 
 // roles are those of the nodes at an index, by ID.
@@ -150,6 +153,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return state.Result{Err: f.stuck}
 	}
 	r := f.st.Apply(l.Index, cmd)
+	f.created.note(cmd, r)
 	f.noteRoles(f.st.Effect().Listed)
 	at := l.AppendedAt
 	if at.IsZero() {

@@ -68,7 +68,8 @@ func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.m.Propose(ctx, state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.m.cfg.HostRoutes()}})
+	cmd := state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.m.cfg.HostRoutes()}}
+	res, err := s.createOnce(ctx, req.Header(), cmd, s.m.Propose)
 	if err := s.unlessMade(err, func(st *state.State) bool {
 		v, err := st.Network(n.ID)
 		res.Network = &v
@@ -196,7 +197,8 @@ func (s *service) CreateService(ctx context.Context, req *connect.Request[shoalv
 		sp.EndpointMode = spec.EndpointModeVIP
 	}
 	id := requestID(req.Msg.Id, req.Header())
-	res, err := s.proposeWhenFree(ctx, state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}})
+	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
+	res, err := s.createOnce(ctx, req.Header(), cmd, s.proposeWhenFree)
 	if err := s.unlessMade(err, func(st *state.State) bool {
 		v, err := st.Service(id)
 		res.Service = &v
@@ -292,8 +294,9 @@ func (s *service) CreateTask(ctx context.Context, req *connect.Request[shoalv1.C
 	if name == "" {
 		name = "task-" + id[:6]
 	}
-	res, err := s.m.Propose(ctx, state.Command{CreateTask: &state.CreateTask{
-		ID: id, Name: name, Node: req.Msg.Node, Spec: ts, Networks: nets, Ports: ports, Created: time.Now().UnixMilli(), Later: req.Msg.Later}})
+	cmd := state.Command{CreateTask: &state.CreateTask{ID: id, Name: name, Node: req.Msg.Node, Spec: ts, Networks: nets,
+		Ports: ports, Created: time.Now().UnixMilli(), Later: req.Msg.Later}}
+	res, err := s.createOnce(ctx, req.Header(), cmd, s.m.Propose)
 	if err := s.unlessMade(err, func(st *state.State) bool {
 		v, err := st.Task(id)
 		res.Task = &v

@@ -94,6 +94,9 @@ const UnknownHeader = "Shoal-Unknown-Outcome"
 // time.
 const LeftOpenHeader = "Shoal-Left-Open"
 
+// RepeatedHeader marks a request whose earlier try may have been carried out.
+const RepeatedHeader = "Shoal-Repeated"
+
 // NoLeaderHeader of an error says that the agent waited for a leader, and the managers elected
 // none in that time. Nothing was changed.
 const NoLeaderHeader = "Shoal-No-Leader"
