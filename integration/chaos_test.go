@@ -35,7 +35,7 @@ func TestChaos(t *testing.T) {
 	for _, p := range r.Problems {
 		t.Errorf("make chaos SEED=%d: %s", seed, p)
 	}
-	if r.Rounds == 0 || r.Commands == 0 || r.Requests == 0 || r.Traces == 0 {
+	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent == 0 || r.Requests == 0 || r.Traces == 0 {
 		t.Errorf("nothing was done: %s", r)
 	}
 }

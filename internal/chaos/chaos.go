@@ -14,6 +14,9 @@
 // obstacle in place (obstacle.go). No agent may spin while faults last (calm.go). At the
 // end everything is removed, and nothing may be left (left.go).
 //
+// During each round, clients at all nodes give concurrent commands, whose history must be
+// linearizable (shared.go).
+//
 // What is right is known from what commands were answered (model.go), and measured
 // by requests from inside tasks, not by what the agents say of themselves.
 package chaos
@@ -26,11 +29,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/chaos/workload"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -47,18 +52,23 @@ type Options struct {
 	DataPath string        // of every agent; empty: its own choice
 	Keep     bool          // leave the lab when something was found
 	Out      io.Writer     // what is done, a line each
+	// LeaderFaults, if set, replace a round's random steps: each hits the leader in turn (leader.go).
+	LeaderFaults []string
 }
 
 // Report is what a run did and found.
 type Report struct {
 	Rounds, Commands, Refused, Doubtful, Faults, Requests, Traces int
+	// Concurrent counts the commands that were checked for linearizability.
+	Concurrent int
 	// Problems are promises that were not kept, each with where and how.
 	Problems []string
 }
 
 func (r Report) String() string {
-	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, %d requests and %d traces checked: %d problems",
-		r.Rounds, r.Commands, r.Refused, r.Doubtful, r.Faults, r.Requests, r.Traces, len(r.Problems))
+	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, "+
+		"%d concurrent commands, %d requests and %d traces checked: %d problems",
+		r.Rounds, r.Commands, r.Refused, r.Doubtful, r.Faults, r.Concurrent, r.Requests, r.Traces, len(r.Problems))
 }
 
 // world is a run.
@@ -70,6 +80,7 @@ type world struct {
 	rng    *rand.Rand
 	model  model
 	faults []*fault // that last now
+	target string   // the node that the next fault hits; "": any
 	logs   map[string]int64
 	disks  []string // mounted, to be filled
 	// storeless are managers that lost their store, and may not vote yet.
@@ -91,6 +102,12 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	}
 	if o.Out == nil {
 		o.Out = io.Discard
+	}
+	for _, name := range o.LeaderFaults {
+		if !slices.Contains(leaderKinds, name) {
+			return Report{}, fmt.Errorf("fault %q can't be aimed at the leader: use %s",
+				name, strings.Join(leaderKinds, ", "))
+		}
 	}
 	w := &world{o: o, logs: map[string]int64{}, storeless: map[string]bool{}, disasters: map[string]bool{}, began: time.Now()}
 	w.say("seed %d, %s, %d nodes", o.Seed, o.Duration, o.Nodes)
@@ -117,7 +134,7 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		w.rng = rand.New(rand.NewPCG(o.Seed, uint64(r)))
 		w.say("round %d", r)
 		w.round(ctx)
-		if len(w.Problems) == 0 && ctx.Err() == nil {
+		if len(w.Problems) == 0 && ctx.Err() == nil && len(o.LeaderFaults) == 0 {
 			w.disaster(ctx)
 		}
 		if len(w.Problems) > 0 {
@@ -196,9 +213,39 @@ const (
 	stepsTime = 40 * time.Second
 	settled   = 12 * time.Second
 	quietTime = 90 * time.Second
+	// lastFaultTime is how long the concurrent clients go on after the last step, and after the healing.
+	lastFaultTime = 2 * time.Second
 )
 
 func (w *world) round(ctx context.Context) {
+	clients, err := w.startWorkload(ctx)
+	if err != nil {
+		w.problem("start the concurrent clients: %v", err)
+		return
+	}
+	short := len(w.o.LeaderFaults) > 0
+	if short {
+		w.hitLeaders(ctx, clients)
+	} else {
+		w.randomSteps(ctx, clients)
+	}
+	if clients.Stop(); ctx.Err() != nil {
+		return
+	}
+	w.checkQuiet(ctx)
+	if w.checkHistory(ctx, clients); short || len(w.Problems) > 0 || ctx.Err() != nil {
+		return
+	}
+	if err := w.checkObstacle(ctx); err != nil && ctx.Err() == nil {
+		w.problem("obstacle: %v", err)
+	}
+	if len(w.Problems) == 0 {
+		w.awaitQuiet(ctx)
+	}
+}
+
+// randomSteps gives commands and faults, checks the cluster while the faults last, and heals them.
+func (w *world) randomSteps(ctx context.Context, clients *workload.Workload) {
 	steps := 6 + w.rng.IntN(6)
 	start := time.Now()
 	for range steps {
@@ -221,24 +268,19 @@ func (w *world) round(ctx context.Context) {
 	if len(w.faults) == 0 {
 		w.injectOne(ctx)
 	}
+	sleep.For(ctx, lastFaultTime)
+	resume := clients.Pause() // the agents must become calm
 	if len(w.faults) > 0 && w.rng.IntN(2) == 0 {
 		w.askOracle(ctx)
 	}
 	if len(w.faults) > 0 {
 		w.checkCalm(ctx)
 	}
+	resume()
 	for len(w.faults) > 0 && ctx.Err() == nil {
 		w.heal(ctx, w.faults[0])
 	}
-	if w.checkQuiet(ctx); len(w.Problems) > 0 || ctx.Err() != nil {
-		return
-	}
-	if err := w.checkObstacle(ctx); err != nil && ctx.Err() == nil {
-		w.problem("obstacle: %v", err)
-	}
-	if len(w.Problems) == 0 {
-		w.awaitQuiet(ctx)
-	}
+	sleep.For(ctx, lastFaultTime)
 }
 
 // explain shows how things are where something was found.

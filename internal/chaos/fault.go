@@ -91,16 +91,20 @@ func (w *world) injectOne(ctx context.Context) {
 	if slices.ContainsFunc(w.faults, func(f *fault) bool { return f.kind == k.name }) {
 		return
 	}
+	if _, err := w.inject(ctx, k); err != nil {
+		w.say("  fault %s: not made: %v", k.name, err)
+	}
+}
+
+// inject makes a fault, and returns it if it lasts.
+func (w *world) inject(ctx context.Context, k kind) (*fault, error) {
 	w.Faults++
 	f, err := k.do(w, ctx)
-	if err != nil {
-		w.say("  fault %s: not made: %v", k.name, err)
-		return
-	}
-	if f != nil {
+	if err == nil && f != nil {
 		f.kind = k.name
 		w.faults = append(w.faults, f)
 	}
+	return f, err
 }
 
 // disasterAfter is how long a run has to be for disasters, if it was not asked for them:
@@ -147,6 +151,9 @@ func (w *world) well() []string {
 var errNobody = errors.New("there is nobody to do it to")
 
 func (w *world) victim() (string, error) {
+	if w.target != "" {
+		return w.target, nil
+	}
 	if ns := w.well(); len(ns) > 1 {
 		return pick(w, ns), nil
 	}
@@ -241,6 +248,9 @@ func (w *world) partition(context.Context) (*fault, error) {
 	w.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	n := 1 + w.rng.IntN(2)
 	a, b := all[:n], all[n:]
+	if w.target != "" {
+		a, b = []string{w.target}, slices.DeleteFunc(all, func(n string) bool { return n == w.target })
+	}
 	slices.Sort(a)
 	slices.Sort(b)
 	w.say("  fault: %s cut off from %s", strings.Join(a, ","), strings.Join(b, ","))

@@ -103,6 +103,8 @@ func (w *world) lists(ctx context.Context, node string) (l lists, err error) {
 	if l.svcs, err = list[svcInfo](ctx, w, node, "svc", "ls"); err != nil {
 		return l, err
 	}
+	l.nets = slices.DeleteFunc(l.nets, func(n netInfo) bool { return isShared(n.Name) })
+	l.svcs = slices.DeleteFunc(l.svcs, func(s svcInfo) bool { return isShared(s.Spec.Name) })
 	l.tasks, err = w.listTasks(ctx, node)
 	return l, err
 }

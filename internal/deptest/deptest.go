@@ -23,6 +23,7 @@ var Rules = []Rule{
 	{From: "...", To: "./integration", Why: "it holds tests only"},
 	{From: "./spec", To: "./...", Why: "plain values: everything imports spec, spec nothing of ours"},
 	{From: "./internal/chaos/history", To: "./...", Why: "the checker shares no code with what it checks"},
+	{From: "./internal/chaos/workload", To: "./control/...", Why: "its clients are users like any other"},
 	{From: "./reconcile/...", To: "./...", Except: []string{"./reconcile/..."}, Why: "the loop knows no plane"},
 	{From: "./runtime", To: "./runtime/...", Why: "the interface does not know its implementations"},
 	{From: "./control/state", To: "./control", Why: "the state machine is pure: raft calls it, it does not call raft"},

@@ -30,6 +30,7 @@ func main() {
 	nodes := flag.Int("nodes", 5, "nodes, three of them managers")
 	bin := flag.String("bin", "bin", "directory of the binaries shoal and whoami")
 	faults := flag.String("faults", "", "only these, with commas: "+strings.Join(names, ", "))
+	leader := flag.String("leader", "", "instead of random steps, give the leader these faults in turn, with commas")
 	dataPath := flag.String("data-path", "", "VIP data path: ipvs, nft or auto")
 	keep := flag.Bool("keep", false, "leave the lab when something was found")
 	flag.Parse()
@@ -49,6 +50,13 @@ func main() {
 	if *faults != "" {
 		o.Faults = strings.Split(*faults, ",")
 	}
+	if *leader != "" {
+		o.LeaderFaults = strings.Split(*leader, ",")
+	}
+	if *leader != "" && *faults != "" {
+		fmt.Fprintln(os.Stderr, "chaos: -leader and -faults both select the faults: use one of them")
+		os.Exit(2)
+	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	r, err := chaos.Run(ctx, o)
@@ -57,7 +65,11 @@ func main() {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
 	}
 	if err != nil || len(r.Problems) > 0 {
-		fmt.Printf("again: make chaos SEED=%d MINUTES=%g\n", *seed, *minutes)
+		again := fmt.Sprintf("make chaos SEED=%d MINUTES=%g", *seed, *minutes)
+		if *leader != "" {
+			again += fmt.Sprintf(" CHAOS='-leader %s'", *leader)
+		}
+		fmt.Println("again:", again)
 		cancel()
 		os.Exit(1)
 	}
