@@ -109,8 +109,8 @@ func addrIn(t task, like netip.Addr) (addr netip.Addr) {
 }
 
 // procNet returns the lines of a file in a namespace's /proc/net, split into words.
-func (u usual) procNet(netns, file string) (lines [][]string) {
-	u.Helper()
+func (s site) procNet(netns, file string) (lines [][]string) {
+	s.Helper()
 	err := nl.Do(netns, func() error {
 		b, err := os.ReadFile("/proc/thread-self/net/" + file)
 		for l := range strings.Lines(string(b)) {
@@ -119,7 +119,7 @@ func (u usual) procNet(netns, file string) (lines [][]string) {
 		return err
 	})
 	if err != nil {
-		u.Fatal(err)
+		s.Fatal(err)
 	}
 	return lines
 }

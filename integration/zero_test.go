@@ -1,10 +1,8 @@
 package integration
 
 import (
-	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/shoalnet/shoal/lab"
 )
@@ -30,35 +28,21 @@ func TestNoRequestIsLost(t *testing.T) {
 		args = strings.Replace(args, "/load", "/load -for 20m -timeout 2s -rate 25", 1)
 		s.ok("node1", "shoal run -d --name %s --node node4 "+args, name, bin)
 	}
-	var steps []string
-	step := func(command string) {
-		t.Helper()
-		begun := time.Now()
-		s.ok("node1", "%s", command)
-		steps = append(steps, fmt.Sprintf("%s to %s: %s", begun.UTC().Format("15:04:05.000"), time.Now().UTC().Format("15:04:05.000"), command))
-	}
-	step("shoal svc scale web=6")
-	step("shoal svc scale web=2")
-	step("shoal svc scale web=3")
-	step("shoal svc update --env-add V=2 web")
-	step("shoal svc update --update-order stop-first --env-add V=3 web")
-	step("shoal svc rollback web")
-	step("shoal svc update --update-order start-first --update-parallelism 0 --force web")
-	step("shoal node update --availability drain node2")
-	s.eventually(slow(20*time.Second), func() error {
-		for _, x := range s.running("web") {
-			if x.NodeName == "node2" {
-				return fmt.Errorf("%s is still on node2", x.Name)
-			}
-		}
-		return nil
-	})
-	step("shoal node update --availability active node2")
-	step("shoal svc rebalance web")
+	st := &timeline{site: s}
+	st.run("shoal svc scale web=6")
+	st.run("shoal svc scale web=2")
+	st.run("shoal svc scale web=3")
+	st.run("shoal svc update --env-add V=2 web")
+	st.run("shoal svc update --update-order stop-first --env-add V=3 web")
+	st.run("shoal svc rollback web")
+	st.run("shoal svc update --update-order start-first --update-parallelism 0 --force web")
+	st.drain("node2", "web")
+	st.run("shoal node update --availability active node2")
+	st.run("shoal svc rebalance web")
 	s.awaitRunning("web", 3)
 
 	leader := s.leader()
-	steps = append(steps, time.Now().UTC().Format("15:04:05.000")+": the agent of leader "+leader+" dies")
+	st.note("the agent of leader "+leader+" dies")
 	if err := s.KillAgent(leader); err != nil {
 		t.Fatal(err)
 	}
@@ -70,18 +54,13 @@ func TestNoRequestIsLost(t *testing.T) {
 	if err := s.Start(t.Context(), leader); err != nil {
 		t.Fatal(err)
 	}
-	steps = append(steps, time.Now().UTC().Format("15:04:05.000")+": and is back")
+	st.note("and is back")
 	s.awaitRunning("web", 4)
 	s.restart("node1", "node2", "node3", "node4")
-	steps = append(steps, time.Now().UTC().Format("15:04:05.000")+": all agents have been started anew, one after the other")
+	st.note("all agents have been started anew, one after the other")
 
 	for name := range loads {
 		s.ok("node1", "shoal stop %s", name)
-		out := s.ok("node1", "shoal logs %s", name)
-		if l := s.parseLoad(out); l.Failed > 0 || l.OK < 100 {
-			t.Errorf("%s: %d of %d requests failed: %v\n%s\n%s", name, l.Failed, l.Requests, l.Errors, out, strings.Join(steps, "\n"))
-		} else {
-			t.Logf("%s: %d requests", name, l.OK)
-		}
+		st.lostNothing(name, s.ok("node1", "shoal logs %s", name), 100)
 	}
 }

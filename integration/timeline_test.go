@@ -1,0 +1,57 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// timeline gives commands while requests are made, and keeps their times to explain lost requests.
+type timeline struct {
+	site
+	log []string
+}
+
+func clock(t time.Time) string { return t.UTC().Format("15:04:05.000") }
+
+// run gives a command on node1 that must succeed.
+func (s *timeline) run(command string) {
+	s.Helper()
+	begun := time.Now()
+	s.ok("node1", "%s", command)
+	s.log = append(s.log, fmt.Sprintf("%s to %s: %s", clock(begun), clock(time.Now()), command))
+}
+
+// note records something that has just happened.
+func (s *timeline) note(what string) { s.log = append(s.log, clock(time.Now())+": "+what) }
+
+// drain drains a node, and waits until no replica of the service runs there.
+func (s *timeline) drain(node, service string) {
+	s.Helper()
+	s.run("shoal node update --availability drain " + node)
+	s.awaitNoReplicaOn(node, service)
+}
+
+// lostNothing checks the output of a load: it made at least so many requests, and none failed.
+func (s *timeline) lostNothing(name, output string, atLeast int) {
+	s.Helper()
+	if l := s.parseLoad(output); l.Failed > 0 || l.OK < atLeast {
+		s.Errorf("%s: %d of %d requests failed: %v\n%s\n%s",
+			name, l.Failed, l.Requests, l.Errors, output, strings.Join(s.log, "\n"))
+	} else {
+		s.Logf("%s: %d requests", name, l.OK)
+	}
+}
+
+// awaitNoReplicaOn waits until no replica of a service runs on a node.
+func (s site) awaitNoReplicaOn(node, service string) {
+	s.Helper()
+	s.eventually(slow(20*time.Second), func() error {
+		for _, x := range s.running(service) {
+			if x.NodeName == node {
+				return fmt.Errorf("%s is still on %s", x.Name, node)
+			}
+		}
+		return nil
+	})
+}
