@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -191,24 +190,4 @@ func advertiseAddr(s string, v6 bool) (netip.Addr, error) {
 		return other, nil
 	}
 	return netip.Addr{}, fmt.Errorf("interface %s has no address to advertise", s)
-}
-
-// managerAddr reads the address of a manager to join, with its port or without. The
-// result has a port.
-func managerAddr(s string) (string, error) {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil {
-		host, port = s, strconv.Itoa(DefaultControlPort)
-	}
-	a, err := spec.ParseAddr(host)
-	if err != nil { // a name
-		return net.JoinHostPort(strings.Trim(host, "[]"), port), nil
-	}
-	switch {
-	case a.IsUnspecified() || a.IsMulticast():
-		return "", fmt.Errorf("%s is not the address of a manager: 'shoal node ls' on a manager shows the addresses", a)
-	case a.Is6() && a.IsLinkLocalUnicast():
-		return "", fmt.Errorf("address %s is link-local, so it has another meaning on each machine: give the address that the manager advertises", a)
-	}
-	return net.JoinHostPort(a.String(), port), nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/runtime/cgroup"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // leader is the ID of the managers' leader as far as this node knows.
@@ -29,40 +28,6 @@ func (m *member) leader() string {
 	}
 	id, _ := mgr.Leader()
 	return id
-}
-
-// depart asks the managers to forget this node. The last manager has nobody to
-// ask and takes the cluster with it.
-func (m *member) depart(ctx context.Context, force bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
-	resp, err := m.client.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
-	if err != nil {
-		if force {
-			return nil
-		}
-		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("can't tell the managers: %w: run 'shoal leave --force' to leave anyway", err))
-	}
-	managers, others := 0, 0
-	for _, n := range resp.Msg.Nodes {
-		if n.Id != m.ident.NodeID {
-			others++
-			if n.Role == spec.RoleManager {
-				managers++
-			}
-		}
-	}
-	if m.role() == spec.RoleManager && managers == 0 {
-		if !force {
-			if others == 0 {
-				return precondition("this is the last node: leaving deletes the cluster with all services and networks: confirm with 'shoal leave --force'")
-			}
-			return precondition("this node is the last manager: leaving ends the cluster for %d other nodes too: promote one first, or run 'shoal leave --force'", others)
-		}
-		return nil
-	}
-	_, err = m.client.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.ident.NodeID}))
-	return err
 }
 
 // checkFunc adds a line to doctor's result.

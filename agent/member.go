@@ -681,22 +681,6 @@ func listenError(what, proto string, addr netip.AddrPort, flag string, err error
 	return fmt.Errorf("listen on %s %s: %w", proto, addr, err)
 }
 
-// clusterOf is the Cluster of an answer.
-func clusterOf(c *shoalv1.Cluster) (state.Cluster, error) {
-	if c.GetId() == "" {
-		return state.Cluster{}, errors.New("the manager's answer has no cluster ID")
-	}
-	out := state.Cluster{ID: c.Id, SubnetSize: int(c.SubnetSize), DataPathPort: int(c.DataPathPort), Encrypt: c.Encrypt}
-	for _, p := range c.AddressPools {
-		pfx, err := netip.ParsePrefix(p)
-		if err != nil {
-			return out, fmt.Errorf("address pool in the manager's answer: %w", err)
-		}
-		out.Pools = append(out.Pools, pfx)
-	}
-	return out, nil
-}
-
 // how says where a flag is given: the VXLAN port is the whole cluster's, and
 // fixed when that is made.
 func how(flag string) string {

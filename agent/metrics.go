@@ -110,43 +110,6 @@ func (l metricsLog) Println(v ...any) {
 	l.a.log.Warn("metrics", "error", strings.TrimSpace(fmt.Sprintln(v...)))
 }
 
-// validateMetricsAddr says what is wrong with a value of --metrics-addr.
-func (c Config) validateMetricsAddr() error {
-	return c.validateAddr("--metrics-addr", c.MetricsAddr, "127.0.0.1:9947")
-}
-
-// validateAddr says what is wrong with a flag's address to listen on, which may be empty.
-func (c Config) validateAddr(flag, addr, example string) error {
-	if addr == "" {
-		return nil
-	}
-	bad := func(why string) error {
-		return fmt.Errorf("%s %q: %s: want ADDRESS:PORT, like %s", flag, addr, why, example)
-	}
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return bad("it has no port, or an invalid address")
-	}
-	if host != "" && host != "localhost" {
-		if _, err := netip.ParseAddr(host); err != nil {
-			return bad(fmt.Sprintf("%q is no IP address", host))
-		}
-	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 {
-		return bad(fmt.Sprintf("port %q is not a number from 1 to 65535", port))
-	}
-	for _, p := range []struct {
-		flag string
-		port int
-	}{{"--control-port", c.ControlPort}, {"--gossip-port", c.GossipPort}} {
-		if int(n) == p.port {
-			return fmt.Errorf("%s %q uses the same port as %s: use another", flag, addr, p.flag)
-		}
-	}
-	return nil
-}
-
 // serveMetrics listens at --metrics-addr until ctx ends. An address that the
 // machine does not have yet, as after a boot, is waited for.
 func (a *Agent) serveMetrics(ctx context.Context, wg *sync.WaitGroup) error {

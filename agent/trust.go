@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/gossip"
@@ -346,29 +343,6 @@ func (m *member) awaitManager(ctx context.Context, mgr *control.Manager) (string
 // managerWait bounds the time that a joining manager waits for the others.
 const managerWait = time.Minute
 
-func controlAddrOf(n *shoalv1.NodeInfo) string {
-	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
-}
-
-// unjoin tells the managers that a node which they have taken in did not come to
-// work.
-func (m *member) unjoin(ctx context.Context, managers []*shoalv1.NodeInfo) error {
-	ctx, cancel := context.WithTimeout(ctx, certTimeout)
-	defer cancel()
-	client := m.peer.Managers()
-	defer client.CloseIdleConnections()
-	var errs []error
-	for _, n := range managers { // one of them leads
-		c := shoalv1connect.NewControlClient(client, "http://"+controlAddrOf(n))
-		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.ident.NodeID}))
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
 // removed tells whether the managers say that they don't know this node.
 func removed(err error) bool {
 	var ce *connect.Error
@@ -475,43 +449,6 @@ func (m *member) keepLock() error {
 	}
 	m.log.Info("unlock key changed", "generation", now)
 	return nil
-}
-
-// Unlock opens the managers' log of this node.
-func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.UnlockRequest]) (*connect.Response[shoalv1.UnlockResponse], error) {
-	for !a.mu.TryLock() { // it may be starting
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return nil, ctx.Err()
-		}
-	}
-	m := a.current()
-	a.mu.Unlock()
-	if m == nil {
-		return nil, a.noMember()
-	}
-	m.mu.Lock()
-	open := m.manager != nil || len(m.sealKey) > 0
-	m.mu.Unlock()
-	if open {
-		return nil, precondition("this node is not locked")
-	}
-	key, err := control.OpenLock(m.cfg.DataDir, req.Msg.Key)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, err)
-	}
-	m.mu.Lock()
-	m.sealKey = key
-	m.mu.Unlock()
-	// keepManager tries again by itself.
-	ctx, cancel := context.WithTimeout(ctx, managerWait)
-	defer cancel()
-	for m.fsm.Load() == nil {
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("this node is unlocked, but did not start as a manager within %s: %w", managerWait, m.managerFault()))
-		}
-	}
-	wake(m.certWake)
-	return connect.NewResponse(&shoalv1.UnlockResponse{}), nil
 }
 
 // gossipKeys is the keyring that the managers told of last. A node that has none

@@ -1,0 +1,244 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/flows"
+	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/overlay"
+	"github.com/shoalnet/shoal/policy"
+	"github.com/shoalnet/shoal/requests"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
+	"github.com/shoalnet/shoal/vip"
+)
+
+// Default ports. 2377 and 7946 are Docker Swarm's (its users' firewalls know
+// them), 4789 is VXLAN's (RFC 7348, section 5).
+const (
+	DefaultControlPort  = 2377
+	DefaultGossipPort   = 7946
+	DefaultDataPathPort = 4789
+)
+
+// Defaults of address allocation, Docker Swarm's own.
+const (
+	DefaultPool       = "10.0.0.0/8"
+	DefaultSubnetSize = 24
+)
+
+// DefaultSocketGroup is made by the packages.
+const DefaultSocketGroup = "shoal"
+
+// maxStale is the longest that anything is kept in DNS (RFC 8767 section 4: a
+// TTL is 7 days at most).
+const maxStale = 7 * 24 * time.Hour
+
+// Config is what an agent is given: its place on the machine, and the
+// implementations that touch the machine, which only cmd/shoal knows.
+type Config struct {
+	NodeName    string // empty: the machine's host name
+	DataDir     string // survives a reboot
+	Socket      string // the API's unix socket
+	Instance    string // see spec.View.Instance
+	ControlPort int
+	GossipPort  int
+	// EncryptionPort is the first of two UDP ports for WireGuard, 0: the node takes no part in
+	// encrypted networks. WireGuard tells whether the kernel has it.
+	EncryptionPort int
+	WireGuard      func() error
+	// WireGuardInstalled tells the same from files, without using WireGuard; nil: it isn't known.
+	WireGuardInstalled func() error
+	// Unheard returns the addresses inside of WireGuard that don't answer; nil: not known.
+	Unheard func() []netip.Addr
+	// AdvertiseAddr is used by init and join that name none: an address or an
+	// interface; empty: the address of the default route.
+	AdvertiseAddr string
+	// Labels are what constraints may ask for as engine.labels.KEY.
+	Labels  map[string]string
+	Version string
+	// LargeAbove is the number of nodes above which the cluster is large, while this node leads
+	// it; 0: state.LargeAbove.
+	LargeAbove int
+	// CPUs is the number of cores that tasks can use; 0: those of this process.
+	CPUs int
+	// Poll is the time between looks at a kernel that has reported no change, and at whether programs
+	// still listen; 0: a second.
+	Poll time.Duration
+	// Gossip has other timers than the usual ones.
+	Gossip gossip.Tuning
+	// SocketGroup may use the Socket beside root, if there is a group of that name.
+	SocketGroup string
+	// DockerSocket is a unix socket at which Docker answers, for the same users as the
+	// Socket; empty: there is none.
+	DockerSocket string
+	Docker       http.Handler
+	// DockerFindings tells what keeps containers of Docker Engine off the networks; nil: none are served.
+	DockerFindings func() []string
+	// DockerOptional has the agent run without the DockerSocket if it can't listen there.
+	DockerOptional bool
+	// Ready is called once the Socket answers; nil: nobody waits for it.
+	Ready func()
+	// GoesDown tells, when Run is to end, whether it is because the machine goes down:
+	// its tasks are stopped then, which go on otherwise; nil: it never does.
+	GoesDown func() bool
+	// MetricsAddr is ADDRESS:PORT to serve Prometheus' metrics at, for anybody who
+	// reaches it; empty: they are on the Socket only.
+	MetricsAddr string
+	// Page is the cluster's page.
+	Page PageConfig
+
+	Runtime runtime.Runtime
+	// Images are the node's; nil: it runs programs of its own file system only.
+	Images runtime.Images
+	// Volumes are the node's.
+	Volumes *volume.Store
+	// ImageTTL is how long an image that only tasks asked for stays after the last
+	// of them; 0: for ever.
+	ImageTTL time.Duration
+	Overlay  overlay.Dataplane
+	VIP      vip.Dataplane
+	Ingress  ingress.Dataplane // nil: no published ports
+	// FastPath lets packets of established connections pass by the rules; nil: it is off, for
+	// the reason in FastPathReason.
+	FastPath       fastpath.Dataplane
+	FastPathReason string
+	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
+	Policy         policy.Dataplane         // nil: everything is allowed
+	// VIPReason says why VIP was chosen.
+	VIPReason string
+	// OpenProber opens a socket in the named namespace, by which other nodes are
+	// probed over the data path; nil: they are not.
+	OpenProber func(netns string) (Prober, error)
+	// UnderlayMTU is the MTU of the routes to the other nodes, in bytes, 0
+	// if it is unknown; nil: the others are not told.
+	UnderlayMTU func() int
+	// UnderlayDevices names the devices that send to the other nodes; nil: unknown.
+	UnderlayDevices func() []string
+	// WatchKernel calls wake after changes of the kernel's that may concern
+	// us, with where they were; nil: the loops' period must do.
+	WatchKernel func(ctx context.Context, wake func([]overlay.Change))
+	// Blocked tells of firewalls of the machine that probably drop what Shoal
+	// needs; nil: not known.
+	Blocked func(ctx context.Context) ([]string, error)
+	// DropRules lists rules of the machine's firewalls that drop packets of one of the
+	// ports; nil: not known.
+	DropRules func(ctx context.Context, ports []int) ([]ingress.DropRule, error)
+	// Tracer finds out what the kernel would do with a packet; nil: it can't be known.
+	Tracer trace.Walker
+	// Flows reads the connections that the kernel tracks; nil: it can't be known.
+	Flows flows.Reader
+	// Requests reads the counters of connections; nil: none are counted. RequestsFile keeps
+	// their history for the next agent.
+	Requests     requests.Reader
+	RequestsFile string
+	// Drops reads what the rules of the data path have dropped, for doctor and for
+	// metrics; nil: not known.
+	Drops func(ctx context.Context) ([]overlay.Drop, error)
+	// Cleanup removes every kernel object of this instance.
+	Cleanup func() error
+	// HostRoutes are prefixes the machine reaches elsewhere.
+	HostRoutes func() []netip.Prefix
+	// Upstreams are the resolvers of the machine, SearchDomains its domains.
+	Upstreams     func() []netip.AddrPort
+	SearchDomains func() []string
+	// DNSStale is for how long after its end an answer of a resolver may be
+	// given when none answers; 0: never.
+	DNSStale time.Duration
+	// Dial opens the sockets by which resolvers are asked; see [dns.Config].
+	Dial func(ctx context.Context, netns, network string, to netip.AddrPort) (net.Conn, error)
+
+	Log *slog.Logger
+}
+
+// Validate reports the first thing that is wrong with what a user may set, in
+// the words of the agent's flags.
+func (c Config) Validate() error {
+	if c.NodeName != "" {
+		if err := spec.ValidateName("node", c.NodeName); err != nil {
+			return err
+		}
+	}
+	// It becomes part of file names below spec.NetnsDir.
+	if err := spec.ValidateName("instance", c.Instance); err != nil {
+		return err
+	}
+	for _, p := range []struct {
+		flag string
+		port int
+	}{{"--control-port", c.ControlPort}, {"--gossip-port", c.GossipPort}} {
+		if p.port < 1 || p.port > 65535 {
+			return fmt.Errorf("%s %d is out of range: use 1 to 65535", p.flag, p.port)
+		}
+	}
+	if c.EncryptionPort < 0 || c.EncryptionPort > 65534 {
+		return fmt.Errorf("--encryption-port %d is out of range: use 1 to 65534, or 0 to take no part in encrypted networks", c.EncryptionPort)
+	}
+	if c.ControlPort == c.GossipPort {
+		return fmt.Errorf("--control-port and --gossip-port are both %d: both are TCP, use different ones", c.ControlPort)
+	}
+	if err := c.validateAddr("--ui-addr", c.Page.Addr, "192.0.2.1:9948"); err != nil {
+		return err
+	}
+	if err := c.validateMetricsAddr(); err != nil {
+		return err
+	}
+	if c.DNSStale < 0 || c.DNSStale > maxStale {
+		return fmt.Errorf("--dns-stale %s is out of range: use 0 (never) to %s", c.DNSStale, maxStale)
+	}
+	// unix(7): sun_path has 108 bytes, with the final NUL.
+	for _, s := range []struct{ flag, path string }{{"--socket", c.Socket}, {"--docker-socket", c.DockerSocket}} {
+		if len(s.path) > 107 {
+			return fmt.Errorf("%s %s is %d characters long: the longest allowed is 107", s.flag, s.path, len(s.path))
+		}
+	}
+	return nil
+}
+
+// validateMetricsAddr says what is wrong with a value of --metrics-addr.
+func (c Config) validateMetricsAddr() error {
+	return c.validateAddr("--metrics-addr", c.MetricsAddr, "127.0.0.1:9947")
+}
+
+// validateAddr says what is wrong with a flag's address to listen on, which may be empty.
+func (c Config) validateAddr(flag, addr, example string) error {
+	if addr == "" {
+		return nil
+	}
+	bad := func(why string) error {
+		return fmt.Errorf("%s %q: %s: want ADDRESS:PORT, like %s", flag, addr, why, example)
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return bad("it has no port, or an invalid address")
+	}
+	if host != "" && host != "localhost" {
+		if _, err := netip.ParseAddr(host); err != nil {
+			return bad(fmt.Sprintf("%q is no IP address", host))
+		}
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || n == 0 {
+		return bad(fmt.Sprintf("port %q is not a number from 1 to 65535", port))
+	}
+	for _, p := range []struct {
+		flag string
+		port int
+	}{{"--control-port", c.ControlPort}, {"--gossip-port", c.GossipPort}} {
+		if int(n) == p.port {
+			return fmt.Errorf("%s %q uses the same port as %s: use another", flag, addr, p.flag)
+		}
+	}
+	return nil
+}

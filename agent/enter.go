@@ -1,0 +1,116 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// The steps that init, join, restore and leave share.
+
+// busyWait is how long an init, join or leave waits for another before it is refused.
+const busyWait = 2 * time.Second
+
+// enter locks a.mu for what takes the node into a cluster or out of one. Who only looks,
+// as an agent does that starts, holds it for a moment; another init, join or leave for
+// longer.
+func (a *Agent) enter(ctx context.Context) error {
+	for end := time.Now().Add(busyWait); !a.mu.TryLock(); {
+		if time.Now().After(end) || !sleep.For(ctx, 10*time.Millisecond) {
+			return precondition("another init, join or leave is running on this node: wait until it ends")
+		}
+	}
+	return nil
+}
+
+// newIdentity is this node's identity in a cluster it is about to enter.
+func (a *Agent) newIdentity(addrs addrFlags, role string) (*identity, error) {
+	// Only now: a node that is in a cluster may be called so from before.
+	if err := spec.ValidateNewName("node", a.ident.Name); err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%w: start the agent with another --node-name", err))
+	}
+	if addrs.advertise == "" {
+		addrs.advertise = a.cfg.AdvertiseAddr
+	}
+	// A new ID, because machines that were made from one disk image have the same.
+	id := &identity{Format: identityFormat, NodeID: spec.NewID(), Name: a.ident.Name, Role: role,
+		ControlPort: a.cfg.ControlPort, GossipPort: a.cfg.GossipPort}
+	if err := id.addresses(addrs); err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	if err := a.removeClusterFiles(); err != nil {
+		return nil, err
+	}
+	return id, nil
+}
+
+// checkPorts tries the ports that are opened only once the managers know of
+// this node, so that a taken one leaves nothing half-made.
+func (a *Agent) checkPorts(id *identity) error {
+	gossip := netip.AddrPortFrom(id.listen(), uint16(id.GossipPort))
+	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(gossip))
+	if err != nil {
+		return connect.NewError(connect.CodeFailedPrecondition, listenError("gossip", "tcp", gossip, "--gossip-port", err))
+	}
+	ln.Close()
+	if err := checkUDPPort("gossip", gossip, "--gossip-port"); err != nil {
+		return connect.NewError(connect.CodeFailedPrecondition, err)
+	}
+	if p := id.Cluster.DataPathPort; p != 0 {
+		if err := checkUDPPort("VXLAN", netip.AddrPortFrom(id.dataPath(), uint16(p)), dataPathPortFlag); err != nil {
+			return connect.NewError(connect.CodeFailedPrecondition, err)
+		}
+	}
+	return nil
+}
+
+// newMember is a member that tells this agent of its end and counts in its metrics.
+func (a *Agent) newMember(ident *identity, creds *peer.Credentials) (*member, error) {
+	m, err := newMember(a.cfg, ident, creds, a.log)
+	if err != nil {
+		return nil, err
+	}
+	m.evicted, m.metrics, m.mover = a.evicted, a.metrics, newMover(&nodeAPI{a}, m)
+	return m, nil
+}
+
+// abandon undoes a failed init or join.
+func (a *Agent) abandon(m *member) {
+	m.stop()
+	if err := a.forget(); err != nil {
+		a.log.Error("can't clean up after a failed init or join", "error", err)
+	}
+}
+
+// forget makes this node one of no cluster, on disk and in the kernel.
+func (a *Agent) forget() error {
+	errs := []error{a.cfg.Cleanup(), a.removeClusterFiles()}
+	// A new ID: the old one is of the old cluster.
+	id := &identity{Format: identityFormat, NodeID: spec.NewID(), Name: a.ident.Name}
+	a.setIdentity(id)
+	errs = append(errs, id.save(a.cfg.DataDir))
+	return errors.Join(errs...)
+}
+
+// removeClusterFiles removes what a life in a cluster leaves on disk: of one
+// that was left, or of an init or join that was cut short by the agent's death.
+func (a *Agent) removeClusterFiles() error {
+	errs := []error{durable.RemoveTwice(peer.Path(a.cfg.DataDir))}
+	for _, p := range []string{control.MarkPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), assignmentPath(a.cfg.DataDir), givenPath(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), control.LockPath(a.cfg.DataDir)} {
+		errs = append(errs, os.RemoveAll(p))
+	}
+	return errors.Join(errs...)
+}

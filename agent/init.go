@@ -1,0 +1,115 @@
+package agent
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Init makes a cluster of this node.
+func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRequest]) (*connect.Response[shoalv1.InitResponse], error) {
+	if err := a.enter(ctx); err != nil {
+		return nil, err
+	}
+	defer a.mu.Unlock()
+	if req.Msg.ForceNewCluster {
+		resp, err := a.recoverCluster(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return connect.NewResponse(resp), nil
+	}
+	if a.ident.Cluster.ID != "" {
+		return nil, precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
+	}
+	r := req.Msg
+	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Created: time.Now().UnixMilli()}
+	if cluster.SubnetSize == 0 {
+		cluster.SubnetSize = DefaultSubnetSize
+	}
+	if cluster.DataPathPort == 0 {
+		cluster.DataPathPort = DefaultDataPathPort
+	}
+	if cluster.DataPathPort < 1024 || cluster.DataPathPort > 49151 {
+		return nil, invalid("data path port %d is out of range: use 1024 to 49151, outside of the ephemeral ports", cluster.DataPathPort)
+	}
+	pools := r.AddressPools
+	if len(pools) == 0 {
+		pools = []string{DefaultPool}
+	}
+	for _, p := range pools {
+		pfx, err := netip.ParsePrefix(p)
+		if err != nil {
+			return nil, invalid("address pool %q: want an address and a prefix length, like 10.0.0.0/8", p)
+		}
+		cluster.Pools = append(cluster.Pools, pfx)
+	}
+	ident, err := a.newIdentity(addrFlags{advertise: r.AdvertiseAddr, listen: r.ListenAddr, dataPath: r.DataPathAddr}, spec.RoleManager)
+	if err != nil {
+		return nil, err
+	}
+	ident.Cluster = cluster
+	if err := a.checkPorts(ident); err != nil {
+		return nil, err
+	}
+	tr, root, err := control.NewTrust(cluster.ID)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	creds, err := peer.NewCredentials()
+	if err == nil {
+		err = certify(creds, root, ident, 1)
+	}
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	ident.CA = root.Digest()
+	m, err := a.newMember(ident, creds)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, err)
+	}
+	if r.Autolock {
+		tr.Unlock, tr.UnlockGeneration = control.NewUnlockKey(), 1
+		if err := m.takeLock(&shoalv1.Lock{Key: tr.Unlock, Generation: tr.UnlockGeneration}); err != nil {
+			a.abandon(m)
+			return nil, connect.NewError(connect.CodeInternal, err)
+		}
+	}
+	m.serve(a.handler(false))
+	err = func() error {
+		mgr, err := m.startManager(true)
+		if err != nil {
+			return err
+		}
+		n, err := mgr.Bootstrap(ctx, cluster, tr)
+		if err != nil {
+			return err
+		}
+		ident.Number = n.Number
+		m.assigned = &assignment{Trust: toTrust(control.TrustInfo(tr))}
+		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
+			return err
+		}
+		if err := ident.save(a.cfg.DataDir); err != nil {
+			return err
+		}
+		return m.start()
+	}()
+	if err != nil {
+		a.abandon(m)
+		return nil, err
+	}
+	a.setIdentity(ident)
+	a.setMember(m)
+	return connect.NewResponse(&shoalv1.InitResponse{Cluster: cluster.ID, Node: api.Node(m.node(spec.RoleManager)),
+		WorkerToken: control.Tokens(tr, spec.RoleWorker).String(), ManagerToken: control.Tokens(tr, spec.RoleManager).String(), UnlockKey: tr.Unlock}), nil
+}

@@ -1,0 +1,237 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Join makes this node a member of the cluster that a manager names.
+func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRequest]) (*connect.Response[shoalv1.JoinResponse], error) {
+	if err := a.enter(ctx); err != nil {
+		return nil, err
+	}
+	defer a.mu.Unlock()
+	if a.ident.Cluster.ID != "" {
+		return nil, precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
+	}
+	r := req.Msg
+	switch r.Role {
+	case "", spec.RoleManager, spec.RoleWorker:
+	default:
+		return nil, invalid("role %q: use manager or worker", r.Role)
+	}
+	remote := r.Remote
+	if remote == "" {
+		return nil, invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
+	}
+	remote, err := managerAddr(remote)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	at, _ := netip.ParseAddrPort(remote) // else a name
+	token, err := peer.ParseToken(r.Token)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	ident, err := a.newIdentity(addrFlags{advertise: r.AdvertiseAddr, listen: r.ListenAddr, dataPath: r.DataPathAddr, v6: at.Addr().Is6()}, r.Role)
+	if err != nil {
+		return nil, err
+	}
+	if at == netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)) {
+		return nil, invalid("%s is this node itself: give the address of a manager in the cluster", remote)
+	}
+	if err := a.checkPorts(ident); err != nil {
+		return nil, err
+	}
+	creds, err := peer.NewCredentials()
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	csr, err := peer.Request(creds.Signer())
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	m, err := a.newMember(ident, creds)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, err)
+	}
+	m.serve(a.handler(false))
+	joiner := peer.Joiner(remote, token.Digest)
+	defer joiner.CloseIdleConnections()
+	client := shoalv1connect.NewControlClient(joiner, "http://"+remote)
+	var managers []*shoalv1.NodeInfo // once they know this node
+	var goesOn string
+	err = func() error {
+		jctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(m.node(r.Role)), Token: token.Secret, Csr: csr}))
+		if err != nil {
+			var wrong *peer.WrongClusterError
+			var handshake *peer.HandshakeError
+			switch {
+			case errors.As(err, &wrong):
+				return connect.NewError(connect.CodePermissionDenied, wrong)
+			case errors.As(err, &handshake):
+				return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("%s responds, but isn't a manager of a cluster: %w", remote, handshake.Err))
+			}
+			if connect.CodeOf(err) == connect.CodeUnavailable {
+				return connect.NewError(connect.CodeUnavailable, fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open to this node: %w", remote, port(remote), err))
+			}
+			return err
+		}
+		managers = resp.Msg.Managers
+		if ident.Cluster, err = clusterOf(resp.Msg.Cluster); err != nil {
+			return err
+		}
+		if err := creds.Set(resp.Msg.Certificate.GetChain(), resp.Msg.Certificate.GetRoots()); err != nil {
+			return fmt.Errorf("the manager's answer: %w", err)
+		}
+		info, _ := creds.Info()
+		if info.ID != ident.NodeID || info.Cluster != ident.Cluster.ID {
+			return fmt.Errorf("the manager's answer has a certificate for node %s of cluster %s", info.ID, info.Cluster)
+		}
+		ident.Role, ident.CA = info.Role, token.Digest
+		m.assigned = &assignment{Trust: toTrust(resp.Msg.Trust)}
+		ident.Number = int(resp.Msg.Node.GetNumber())
+		if ident.Number == 0 {
+			return fmt.Errorf("the manager's answer has no node number")
+		}
+		if err := checkUDPPort("VXLAN", netip.AddrPortFrom(ident.dataPath(), uint16(ident.Cluster.DataPathPort)), dataPathPortFlag); err != nil {
+			return err
+		}
+		ident.Managers = []string{remote}
+		for _, n := range managers {
+			if at := controlAddrOf(n); at != remote {
+				ident.Managers = append(ident.Managers, at)
+			}
+		}
+		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
+			return err
+		}
+		if err := ident.save(a.cfg.DataDir); err != nil {
+			return err
+		}
+		var mgr *control.Manager
+		if ident.Role == spec.RoleManager {
+			if err := m.takeLock(resp.Msg.Lock); err != nil {
+				return err
+			}
+			if mgr, err = m.startManager(true); err != nil {
+				return err
+			}
+		}
+		if err := m.start(); err != nil {
+			return err
+		}
+		var peers []netip.AddrPort
+		for _, n := range resp.Msg.Managers {
+			if v, err := api.ToNode(n); err == nil && v.ID != ident.NodeID {
+				peers = append(peers, netip.AddrPortFrom(v.Addr, uint16(v.GossipPort)))
+			}
+		}
+		m.g.Join(peers)
+		if mgr == nil {
+			return nil
+		}
+		// Its own socket leads nowhere before it is a member: reports need that.
+		a.setIdentity(ident)
+		a.setMember(m)
+		goesOn, err = m.awaitManager(ctx, mgr)
+		return err
+	}()
+	if err != nil {
+		a.setMember(nil)
+		if managers != nil {
+			if rerr := m.unjoin(context.WithoutCancel(ctx), managers); rerr != nil {
+				err = fmt.Errorf("%w (and the managers still list this node: run 'shoal node rm --force %s' on one of them: %w)", err, ident.Name, rerr)
+			}
+		}
+		a.abandon(m)
+		return nil, err
+	}
+	a.setIdentity(ident)
+	a.setMember(m)
+	joined := api.Node(m.node(m.role()))
+	joined.Message = goesOn
+	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: ident.Cluster.ID, Node: joined}), nil
+}
+
+func port(hostport string) string {
+	_, p, _ := net.SplitHostPort(hostport)
+	return p
+}
+
+// managerAddr reads the address of a manager to join, with its port or without. The
+// result has a port.
+func managerAddr(s string) (string, error) {
+	host, port, err := net.SplitHostPort(s)
+	if err != nil {
+		host, port = s, strconv.Itoa(DefaultControlPort)
+	}
+	a, err := spec.ParseAddr(host)
+	if err != nil { // a name
+		return net.JoinHostPort(strings.Trim(host, "[]"), port), nil
+	}
+	switch {
+	case a.IsUnspecified() || a.IsMulticast():
+		return "", fmt.Errorf("%s is not the address of a manager: 'shoal node ls' on a manager shows the addresses", a)
+	case a.Is6() && a.IsLinkLocalUnicast():
+		return "", fmt.Errorf("address %s is link-local, so it has another meaning on each machine: give the address that the manager advertises", a)
+	}
+	return net.JoinHostPort(a.String(), port), nil
+}
+
+// clusterOf is the Cluster of an answer.
+func clusterOf(c *shoalv1.Cluster) (state.Cluster, error) {
+	if c.GetId() == "" {
+		return state.Cluster{}, errors.New("the manager's answer has no cluster ID")
+	}
+	out := state.Cluster{ID: c.Id, SubnetSize: int(c.SubnetSize), DataPathPort: int(c.DataPathPort), Encrypt: c.Encrypt}
+	for _, p := range c.AddressPools {
+		pfx, err := netip.ParsePrefix(p)
+		if err != nil {
+			return out, fmt.Errorf("address pool in the manager's answer: %w", err)
+		}
+		out.Pools = append(out.Pools, pfx)
+	}
+	return out, nil
+}
+
+func controlAddrOf(n *shoalv1.NodeInfo) string {
+	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
+}
+
+// unjoin tells the managers that a node which they have taken in did not come to
+// work.
+func (m *member) unjoin(ctx context.Context, managers []*shoalv1.NodeInfo) error {
+	ctx, cancel := context.WithTimeout(ctx, certTimeout)
+	defer cancel()
+	client := m.peer.Managers()
+	defer client.CloseIdleConnections()
+	var errs []error
+	for _, n := range managers { // one of them leads
+		c := shoalv1connect.NewControlClient(client, "http://"+controlAddrOf(n))
+		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.ident.NodeID}))
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}

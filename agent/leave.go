@@ -1,0 +1,147 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Leave takes this node out of its cluster and removes everything Shoal made
+// on it.
+func (a *localAPI) Leave(ctx context.Context, req *connect.Request[shoalv1.LeaveRequest]) (*connect.Response[shoalv1.LeaveResponse], error) {
+	if err := a.leave(ctx, req.Msg.Force); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&shoalv1.LeaveResponse{}), nil
+}
+
+func (a *Agent) leave(ctx context.Context, force bool) error {
+	if err := a.enter(ctx); err != nil {
+		return err
+	}
+	defer a.mu.Unlock()
+	m := a.current()
+	if m == nil {
+		if a.ident.Cluster.ID == "" && !force {
+			return a.noMember()
+		}
+		if a.ident.Cluster.ID != "" {
+			a.log.Warn("leaving the cluster without telling the managers", "error", "its services have not started")
+			// The disk may be a copy of another node's, with that node's name.
+			id := *a.ident
+			if name, err := hostName(); a.cfg.NodeName != "" {
+				id.Name = a.cfg.NodeName
+			} else if err == nil && spec.ValidateName("node", name) == nil {
+				id.Name = name
+			}
+			a.setIdentity(&id)
+		}
+		// With force what a lost data directory told of is cleared away, too.
+		sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
+		defer cancel()
+		return errors.Join(a.removeTasks(sctx), a.forget())
+	}
+	// The managers first: they must agree, and then give this node nothing new.
+	if err := m.depart(ctx, force); err != nil && !force {
+		return err
+	} else if err != nil {
+		a.log.Warn("leaving the cluster without telling the managers", "error", err)
+	}
+	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
+	defer cancel()
+	var errs []error
+	if err := m.tasks.stopAll(sctx); err != nil {
+		errs = append(errs, err)
+	}
+	if err := m.g.Leave(sctx); err != nil {
+		a.log.Warn("can't announce that this node leaves; others may report it as failed", "error", err)
+	}
+	a.setMember(nil)
+	m.stop()
+	// What a runner could not stop in time.
+	errs = append(errs, a.removeTasks(sctx), a.forget())
+	return errors.Join(errs...)
+}
+
+// depart asks the managers to forget this node. The last manager has nobody to
+// ask and takes the cluster with it.
+func (m *member) depart(ctx context.Context, force bool) error {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	resp, err := m.client.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	if err != nil {
+		if force {
+			return nil
+		}
+		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("can't tell the managers: %w: run 'shoal leave --force' to leave anyway", err))
+	}
+	managers, others := 0, 0
+	for _, n := range resp.Msg.Nodes {
+		if n.Id != m.ident.NodeID {
+			others++
+			if n.Role == spec.RoleManager {
+				managers++
+			}
+		}
+	}
+	if m.role() == spec.RoleManager && managers == 0 {
+		if !force {
+			if others == 0 {
+				return precondition("this is the last node: leaving deletes the cluster with all services and networks: confirm with 'shoal leave --force'")
+			}
+			return precondition("this node is the last manager: leaving ends the cluster for %d other nodes too: promote one first, or run 'shoal leave --force'", others)
+		}
+		return nil
+	}
+	_, err = m.client.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.ident.NodeID}))
+	return err
+}
+
+// removeTasks ends all that the runtime has.
+func (a *Agent) removeTasks(ctx context.Context) error {
+	left, err := a.cfg.Runtime.List(ctx)
+	errs := []error{err}
+	for _, t := range left {
+		errs = append(errs, a.cfg.Runtime.Remove(ctx, t.ID))
+	}
+	return errors.Join(errs...)
+}
+
+// strays are the tasks that run here though the node is in no cluster, those of one that
+// a lost data directory told of: no manager knows of them, and nothing leads to them.
+func (a *Agent) strays(ctx context.Context) (names []string) {
+	if !a.mu.TryLock() {
+		return nil // it is about to enter a cluster, or leaves one
+	}
+	defer a.mu.Unlock()
+	if a.identity().Cluster.ID != "" || !errors.Is(a.noMember(), errNoCluster) {
+		return nil
+	}
+	have, err := a.cfg.Runtime.List(ctx)
+	if err != nil {
+		a.log.Warn("can't list tasks of an earlier cluster", "error", err)
+	}
+	for _, t := range have {
+		if t.State == runtime.Running {
+			names = append(names, t.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// straysHint says what to do about strays.
+const straysHint = "'shoal leave --force' stops them and removes their networks, and so does joining a cluster. To keep them, restore the lost data directory and restart the agent"
+
+// straysMessage says what strays there are, for a person.
+func straysMessage(names []string) string {
+	return "this node is in no cluster, but tasks of an earlier one still run: " + spec.Few(names)
+}

@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime/cgroup"
+)
+
+type localAPI struct{ *Agent }
+
+// Info tells who this node is.
+func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
+	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
+	resp.ContainersOk, resp.Containers = a.containers(ctx)
+	resp.Limits = cgroup.Supported().String()
+	if m := a.current(); m != nil {
+		resp.Cluster = m.ident.Cluster.ID
+		resp.Node = api.Node(m.node(m.role()))
+		resp.Leader = m.leader()
+		m.levels(resp)
+		resp.Encryption, _ = m.encryptionText()
+		resp.Locked = errors.As(m.managerFault(), &control.LockedError{})
+		for _, f := range m.diskFaults() {
+			resp.Problems = append(resp.Problems, f.message)
+		}
+		if info, ok := m.creds.Info(); ok {
+			resp.CertificateFromMs, resp.CertificateEndMs, resp.CertificateRole = info.From.UnixMilli(), info.Until.UnixMilli(), info.Role
+			resp.Ca, resp.Roots = info.Root, info.Roots
+		}
+	} else {
+		id := a.identity()
+		resp.Cluster = id.Cluster.ID // it starts
+		resp.Node = &shoalv1.NodeInfo{Id: id.NodeID, Name: id.Name, Role: id.Role, DataPath: a.cfg.VIP.Name()}
+	}
+	return connect.NewResponse(resp), nil
+}
+
+// Doctor looks for what is wrong here.
+func (a *localAPI) Doctor(ctx context.Context, _ *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+	return connect.NewResponse(a.doctor(ctx, true)), nil
+}
+
+// Unlock opens the managers' log of this node.
+func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.UnlockRequest]) (*connect.Response[shoalv1.UnlockResponse], error) {
+	for !a.mu.TryLock() { // it may be starting
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return nil, ctx.Err()
+		}
+	}
+	m := a.current()
+	a.mu.Unlock()
+	if m == nil {
+		return nil, a.noMember()
+	}
+	m.mu.Lock()
+	open := m.manager != nil || len(m.sealKey) > 0
+	m.mu.Unlock()
+	if open {
+		return nil, precondition("this node is not locked")
+	}
+	key, err := control.OpenLock(m.cfg.DataDir, req.Msg.Key)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	m.mu.Lock()
+	m.sealKey = key
+	m.mu.Unlock()
+	// keepManager tries again by itself.
+	ctx, cancel := context.WithTimeout(ctx, managerWait)
+	defer cancel()
+	for m.fsm.Load() == nil {
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("this node is unlocked, but did not start as a manager within %s: %w", managerWait, m.managerFault()))
+		}
+	}
+	wake(m.certWake)
+	return connect.NewResponse(&shoalv1.UnlockResponse{}), nil
+}
