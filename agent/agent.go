@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"os"
-	"os/user"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
-	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -87,11 +83,11 @@ func hostName() (string, error) {
 // adopted by the next Run.
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.lock.Close()
-	ln, err := listenUnix(a.cfg.Socket)
+	ln, err := listen.Unix("--socket", a.cfg.Socket)
 	if err != nil {
 		return err
 	}
-	if err := giveToGroup(a.cfg.Socket, a.cfg.SocketGroup); err != nil {
+	if err := listen.GiveToGroup(a.cfg.Socket, a.cfg.SocketGroup); err != nil {
 		ln.Close()
 		return err
 	}
@@ -202,9 +198,9 @@ func (a *Agent) resume(ctx context.Context) error {
 		if try == 0 {
 			a.log.Error("can't start this node's cluster services; retrying", "error", err)
 		}
-		var gone *notLocalError
+		var gone *listen.NotLocalError
 		if errors.As(err, &gone) {
-			gone.node = a.ident.Name
+			gone.Node = a.ident.Name
 		}
 		a.setStartError(err)
 		a.mu.Unlock()
@@ -331,65 +327,4 @@ func (a *Agent) handler(local bool) http.Handler {
 		mux.Handle("GET "+peer.MetricsPath, a.metrics.handler(a))
 	}
 	return mux
-}
-
-// giveToGroup lets the members of a group use the API's socket. The default group
-// need not be there, one that was asked for must.
-func giveToGroup(socket, name string) error {
-	if name == "" {
-		return nil
-	}
-	g, err := user.LookupGroup(name)
-	if err != nil {
-		if name == DefaultSocketGroup {
-			return nil
-		}
-		return fmt.Errorf("--socket-group %s: there is no such group: create it with 'groupadd --system %s'", name, name)
-	}
-	gid, err := strconv.Atoi(g.Gid)
-	if err != nil {
-		return fmt.Errorf("--socket-group %s has the ID %q: %w", name, g.Gid, err)
-	}
-	if err := os.Chown(socket, -1, gid); err != nil {
-		return fmt.Errorf("--socket-group %s: %w", name, err)
-	}
-	return nil
-}
-
-// listenUnix listens on a socket that root and its group may use. A file left
-// by an agent that was killed is replaced, one that answers is not.
-func listenUnix(path string) (net.Listener, error) { return listenUnixAs("--socket", path) }
-
-// listenUnixAs is listenUnix for the path that a flag gives.
-func listenUnixAs(flag, path string) (net.Listener, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("directory of the API socket: %w", err)
-	}
-	if c, err := net.DialTimeout("unix", path, time.Second); err == nil {
-		c.Close()
-		return nil, fmt.Errorf("another agent answers at %s: stop it, or give another %s", path, flag)
-	}
-	if fi, err := os.Lstat(path); err == nil {
-		if fi.Mode()&os.ModeSocket == 0 {
-			return nil, fmt.Errorf("%s exists and is not a socket: remove it, or give another %s", path, flag)
-		}
-		if err := os.Remove(path); err != nil {
-			return nil, fmt.Errorf("stale API socket: %w", err)
-		}
-	}
-	old := unix.Umask(0o117) // mode 0660 from the first moment
-	ln, err := net.Listen("unix", path)
-	unix.Umask(old)
-	if err != nil {
-		return nil, fmt.Errorf("API socket: %w", err)
-	}
-	return ln, nil
-}
-
-func invalid(format string, args ...any) error {
-	return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf(format, args...))
-}
-
-func precondition(format string, args ...any) error {
-	return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
 }

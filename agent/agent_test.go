@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
@@ -36,7 +37,7 @@ func freePort(t *testing.T) int {
 			t.Fatal(err)
 		}
 		port := ln.Addr().(*net.TCPAddr).Port
-		err = checkUDPPort("gossip", netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(port)), "")
+		err = listen.CheckUDP("gossip", netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(port)), "")
 		ln.Close()
 		if err == nil {
 			return port

@@ -11,6 +11,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -33,7 +35,7 @@ func (m *member) assignLoop() {
 			return
 		}
 		m.log.Debug("assignment stream ended", "error", err)
-		if removed(err) {
+		if apierr.Removed(err) {
 			m.evicted(err.Error())
 		}
 		sleep.For(m.ctx, 200*time.Millisecond)
@@ -72,7 +74,7 @@ func (m *member) followAssignments(resume bool) error {
 			m.mu.Lock()
 			m.acked = map[string]spec.TaskStatus{}
 			m.mu.Unlock()
-			wake(m.reportWake)
+			wake.Up(m.reportWake)
 			first = false
 		}
 		if msg.Unchanged {
@@ -197,7 +199,7 @@ func (m *member) followLoop() {
 		m.mu.Lock()
 		m.follows = a.Index
 		m.mu.Unlock()
-		wake(m.reportWake)
+		wake.Up(m.reportWake)
 	}
 }
 
@@ -211,7 +213,7 @@ func (m *member) assign(a *assignment) {
 	m.assigned, m.fresh = a, true
 	m.mu.Unlock()
 	m.takeNodes(a)
-	wake(m.saveWake)
+	wake.Up(m.saveWake)
 	m.trustGossip()
 	if relisted {
 		m.joinKnown()
@@ -223,7 +225,7 @@ func (m *member) assign(a *assignment) {
 		m.tasks.assign(m.ident.NodeID, a.Tasks, true)
 	}
 	m.data.Wake()
-	wake(m.assignWake)
+	wake.Up(m.assignWake)
 }
 
 // follow takes up what the managers decided of this node itself: its name, and its

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -34,7 +35,7 @@ func (r *runner) heedBackend(t spec.Task) bool {
 	changed := r.task.Unready != t.Unready
 	r.task.Unready, r.task.Spec.DNS = t.Unready, t.Spec.DNS
 	if t.IsBackend() {
-		wake(r.backend.wake)
+		wake.Up(r.backend.wake)
 	} else {
 		r.backend.listens = false // nobody looks from now on
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
@@ -79,7 +80,7 @@ func (e *assignmentEncoder) encode(a *assignment, id *identity) ([]byte, error) 
 		}
 		parts = append(parts, known.text)
 	}
-	return compactSum.add(slices.Concat(append(parts, []byte("]}"))...)), nil
+	return checksum.Compact.Add(slices.Concat(append(parts, []byte("]}"))...)), nil
 }
 
 // briefly returns what an agent needs of a worker that is no partner, until a manager responds.
@@ -117,7 +118,7 @@ func parseCache(b []byte) (*cachedAssignment, error) {
 		return nil, fmt.Errorf("damaged: %w", err)
 	}
 	if c.Sum != nil {
-		if err := compactSum.check(b, *c.Sum); err != nil {
+		if err := checksum.Compact.Check(b, *c.Sum); err != nil {
 			return nil, err
 		}
 	} else {

@@ -50,7 +50,7 @@ func TestCachedAssignment(t *testing.T) {
 	fewer := cached()
 	fewer.Tasks = nil
 	less, _ := json.Marshal(fewer)
-	cut := bytes.LastIndex(whole, []byte(compactSum.member))
+	cut := bytes.LastIndex(whole, []byte(`,"sum":"`))
 	stranger := bytes.ReplaceAll(bytes.ReplaceAll(before, []byte(`"n1"`), []byte(`"n8"`)), []byte(`"n2"`), []byte(`"n9"`))
 	for name, k := range map[string]struct {
 		b    []byte

@@ -18,6 +18,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/checksum"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -124,7 +126,7 @@ func (c *claims) refused(e spec.Endpoint) bool {
 	}
 	x.look = c.look
 	if x.verdict == pending {
-		wake(c.wake)
+		wake.Up(c.wake)
 		return c.answering && !x.early || c.held(k, x)
 	}
 	return x.verdict == wrong
@@ -375,7 +377,7 @@ func (m *member) claimLoop() {
 		if err != nil {
 			m.log.Debug("can't verify endpoints with the managers", "endpoints", len(eps), "error", err)
 			sleep.For(m.ctx, 100*time.Millisecond)
-			wake(m.claims.wake)
+			wake.Up(m.claims.wake)
 		}
 	}
 }
@@ -385,7 +387,7 @@ type keptGiven struct {
 	Cluster string      `json:"cluster"`
 	Node    string      `json:"node"`
 	Given   []keptClaim `json:"given"`
-	Sum     string      `json:"sum,omitempty"` // see compactSum
+	Sum     string      `json:"sum,omitempty"` // see checksum.Compact
 }
 
 type keptClaim struct {
@@ -402,7 +404,7 @@ func encodeGiven(eps []spec.Endpoint, cluster, node string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return compactSum.add(b), nil
+	return checksum.Compact.Add(b), nil
 }
 
 func decodeGiven(b []byte, cluster, node string) ([]spec.Endpoint, error) {
@@ -410,7 +412,7 @@ func decodeGiven(b []byte, cluster, node string) ([]spec.Endpoint, error) {
 	if err := json.Unmarshal(b, &k); err != nil {
 		return nil, fmt.Errorf("damaged: %w", err)
 	}
-	if err := compactSum.check(b, k.Sum); err != nil {
+	if err := checksum.Compact.Check(b, k.Sum); err != nil {
 		return nil, err
 	}
 	if k.Cluster != cluster || k.Node != node {

@@ -243,7 +243,7 @@ func TestClaimsOutlastTheAgent(t *testing.T) {
 	if err != nil || len(eps) != 3 || eps[0].Node != "a" || !sameClaim(eps[0], web) {
 		t.Fatalf("%v, %v", eps, err)
 	}
-	body := b[:bytes.LastIndex(b, []byte(compactSum.member))]
+	body := b[:bytes.LastIndex(b, []byte(`,"sum":"`))]
 	for name, bad := range map[string][]byte{"empty": nil, "cut": b[:len(b)-3], "other": bytes.Replace(b, []byte("web.1"), []byte("web.2"), 1), "no sum": append(slices.Clone(body), '}')} {
 		if got, err := decodeGiven(bad, "c", "self"); err == nil {
 			t.Errorf("%s: %v", name, got)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/gossip"
@@ -39,7 +40,7 @@ const (
 )
 
 // DefaultSocketGroup is made by the packages.
-const DefaultSocketGroup = "shoal"
+const DefaultSocketGroup = listen.DefaultGroup
 
 // maxStale is the longest that anything is kept in DNS (RFC 8767 section 4: a
 // TTL is 7 days at most).

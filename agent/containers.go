@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/runtime"
@@ -139,7 +140,7 @@ func (a *nodeAPI) Limit(ctx context.Context, req *connect.Request[shoalv1.LimitR
 	}
 	res := api.ToResources(req.Msg.Resources)
 	if err := res.Validate(); err != nil {
-		return nil, invalid("task %s: %s", t.Name, err)
+		return nil, apierr.Invalid("task %s: %s", t.Name, err)
 	}
 	if err := l.Limit(ctx, t.ID, res); err != nil {
 		return nil, unfit("update", t, err)
@@ -206,7 +207,7 @@ func (a *nodeAPI) Commit(ctx context.Context, req *connect.Request[shoalv1.Commi
 	}
 	if r.Image != "" {
 		if err := spec.ValidateImage(r.Image); err != nil {
-			return nil, invalid("%s", err)
+			return nil, apierr.Invalid("%s", err)
 		}
 	}
 	digest, err := a.frozen(ctx, t, r.Pause, func() (string, error) {

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/runtime"
@@ -24,7 +25,7 @@ func (a *nodeAPI) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.C
 	}
 	start := first.GetStart()
 	if start == nil {
-		return invalid("copy: the first message must be a start request")
+		return apierr.Invalid("copy: the first message must be a start request")
 	}
 	// A copy that was interrupted may still be sending when it returns.
 	var sending sync.Mutex

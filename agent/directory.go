@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -30,7 +31,7 @@ func (m *member) trustGossip() {
 		m.log.Error("can't use the gossip keys from the managers", "error", err)
 	}
 	if !slices.Equal(had, m.g.KeyIDs()) {
-		wake(m.reportWake)
+		wake.Up(m.reportWake)
 	}
 	c := &m.directory
 	c.mu.Lock()

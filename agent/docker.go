@@ -3,15 +3,12 @@ package agent
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -21,15 +18,15 @@ func (a *Agent) serveDocker(ctx context.Context, wg *sync.WaitGroup) error {
 	if a.cfg.DockerSocket == "" || a.cfg.Docker == nil {
 		return nil
 	}
-	ln, err := listenUnixAs("--docker-socket", a.cfg.DockerSocket)
+	ln, err := listen.Unix("--docker-socket", a.cfg.DockerSocket)
 	if err != nil {
 		return err
 	}
-	if err := giveToGroup(a.cfg.DockerSocket, a.cfg.SocketGroup); err != nil {
+	if err := listen.GiveToGroup(a.cfg.DockerSocket, a.cfg.SocketGroup); err != nil {
 		ln.Close()
 		return err
 	}
-	answerDocker(ctx, wg, ln, a.cfg.Docker, a.log)
+	listen.ServeDocker(ctx, wg, ln, a.cfg.Docker, a.log)
 	return nil
 }
 
@@ -67,27 +64,12 @@ func (r *runner) serveDocker(ctx context.Context) error {
 	if err != nil || ln == nil {
 		return err
 	}
-	if err := giveToGroup(path, r.dockerGroup); err != nil {
+	if err := listen.GiveToGroup(path, r.dockerGroup); err != nil {
 		ln.Close()
 		return err
 	}
 	dctx, cancel := context.WithCancel(r.ctx)
 	r.stopDocker = cancel
-	answerDocker(dctx, &r.wg, ln, r.docker, r.log.With("task", r.name()))
+	listen.ServeDocker(dctx, &r.wg, ln, r.docker, r.log.With("task", r.name()))
 	return nil
-}
-
-// answerDocker serves Docker's API at a socket until ctx ends, with its connections that were
-// taken over.
-func answerDocker(ctx context.Context, wg *sync.WaitGroup, ln net.Listener, h http.Handler, log *slog.Logger) {
-	srv := &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
-	wg.Go(func() {
-		if err := srv.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			log.Error("the socket of Docker's API closed", "error", err)
-		}
-	})
-	wg.Go(func() {
-		<-ctx.Done()
-		srv.Close()
-	})
 }

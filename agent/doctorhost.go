@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/ingress"
@@ -27,7 +28,7 @@ func (a *Agent) startFinding() *finding {
 		return &finding{"warn", "this node's part in its cluster is still starting", "wait a few seconds"}
 	}
 	hint := "the agent retries every second; its log is in 'journalctl -u shoal'"
-	if gone := (*notLocalError)(nil); errors.As(a.startErr, &gone) {
+	if gone := (*listen.NotLocalError)(nil); errors.As(a.startErr, &gone) {
 		hint = "restore the address; if it changed for good, or this disk is a copy of another node's, run 'shoal leave --force' here and join again"
 	}
 	return &finding{"error", "this node can't start its cluster services (its tasks continue): " + oneLine(a.startErr.Error()), hint}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/overlay"
@@ -143,6 +144,6 @@ func (m *member) observed() {
 		return
 	}
 	if was := m.announced.Swap(&s.PublicKeys); was == nil || *was != s.PublicKeys {
-		wake(m.reportWake)
+		wake.Up(m.reportWake)
 	}
 }

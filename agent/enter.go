@@ -12,6 +12,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -30,7 +32,7 @@ const busyWait = 2 * time.Second
 func (a *Agent) enter(ctx context.Context) error {
 	for end := time.Now().Add(busyWait); !a.mu.TryLock(); {
 		if time.Now().After(end) || !sleep.For(ctx, 10*time.Millisecond) {
-			return precondition("another init, join or leave is running on this node: wait until it ends")
+			return apierr.Precondition("another init, join or leave is running on this node: wait until it ends")
 		}
 	}
 	return nil
@@ -63,14 +65,14 @@ func (a *Agent) checkPorts(id *identity) error {
 	gossip := netip.AddrPortFrom(id.listen(), uint16(id.GossipPort))
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(gossip))
 	if err != nil {
-		return connect.NewError(connect.CodeFailedPrecondition, listenError("gossip", "tcp", gossip, "--gossip-port", err))
+		return connect.NewError(connect.CodeFailedPrecondition, listen.Explain("gossip", "tcp", gossip, "--gossip-port", err))
 	}
 	ln.Close()
-	if err := checkUDPPort("gossip", gossip, "--gossip-port"); err != nil {
+	if err := listen.CheckUDP("gossip", gossip, "--gossip-port"); err != nil {
 		return connect.NewError(connect.CodeFailedPrecondition, err)
 	}
 	if p := id.Cluster.DataPathPort; p != 0 {
-		if err := checkUDPPort("VXLAN", netip.AddrPortFrom(id.dataPath(), uint16(p)), dataPathPortFlag); err != nil {
+		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(id.dataPath(), uint16(p)), listen.DataPathPortFlag); err != nil {
 			return connect.NewError(connect.CodeFailedPrecondition, err)
 		}
 	}

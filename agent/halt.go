@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -31,7 +32,7 @@ func (m *member) halt() {
 	m.mu.Lock()
 	m.halting = true
 	m.mu.Unlock()
-	wake(m.reportWake) // the managers replace at once what they can
+	wake.Up(m.reportWake) // the managers replace at once what they can
 	m.tasks.halt(ctx)
 }
 

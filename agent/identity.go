@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/durable"
@@ -77,7 +78,7 @@ func (id *identity) encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return indentedSum.add(append(b, '\n')), nil
+	return checksum.Indented.Add(append(b, '\n')), nil
 }
 
 func identityPath(dataDir string) string { return filepath.Join(dataDir, "node.json") }
@@ -127,7 +128,7 @@ func readIdentity(path string) (*identity, []byte, error) {
 		return nil, b, fmt.Errorf("%s is damaged: it is empty", path)
 	case err != nil:
 		return nil, b, fmt.Errorf("%s is damaged: %w", path, err)
-	case kept.Sum != nil && indentedSum.check(b, *kept.Sum) != nil: // versions of before write none
+	case kept.Sum != nil && checksum.Indented.Check(b, *kept.Sum) != nil: // versions of before write none
 		return nil, b, fmt.Errorf("%s is damaged: wrong checksum", path)
 	case id.Format > identityFormat:
 		return nil, b, &newerIdentity{path, id.Format}

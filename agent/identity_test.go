@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/durable"
@@ -304,39 +305,6 @@ func TestDataDirIsLocked(t *testing.T) {
 	}
 }
 
-func TestListenUnix(t *testing.T) {
-	dir := t.TempDir()
-	path := filepath.Join(dir, "run", "s.sock")
-	ln, err := listenUnix(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != 0o660 {
-		t.Errorf("mode of the socket: %v, %v", fi.Mode(), err)
-	}
-	if _, err := listenUnix(path); err == nil || !strings.Contains(err.Error(), "another agent answers at "+path) {
-		t.Errorf("a socket that answers: %v", err)
-	}
-	ln.(*net.UnixListener).SetUnlinkOnClose(false) // as a killed agent leaves it
-	ln.Close()
-	ln, err = listenUnix(path)
-	if err != nil {
-		t.Errorf("a stale socket: %v", err)
-	} else {
-		ln.Close()
-	}
-	file := filepath.Join(dir, "file")
-	if err := os.WriteFile(file, []byte("mine"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := listenUnix(file); err == nil || !strings.Contains(err.Error(), "is not a socket") {
-		t.Errorf("a file: %v", err)
-	}
-	if b, _ := os.ReadFile(file); string(b) != "mine" {
-		t.Error("a file that is no socket was touched")
-	}
-}
-
 // udpOnly takes a UDP port that nobody has by TCP, as another program on this
 // machine well may.
 func udpOnly(t *testing.T) net.PacketConn {
@@ -379,8 +347,8 @@ func TestTakenPorts(t *testing.T) {
 		}(), []string{fmt.Sprintf("control port %d/tcp is in use by", tcpPort), me, "--control-port PORT"}},
 		"gossip, TCP": {a.checkPorts(&identity{Addr: local, GossipPort: tcpPort}), []string{fmt.Sprintf("gossip port %d/tcp is in use by", tcpPort), me, "--gossip-port PORT"}},
 		"gossip, UDP": {a.checkPorts(&identity{Addr: local, GossipPort: udpPort}), []string{fmt.Sprintf("gossip port %d/udp is in use by", udpPort), me, "--gossip-port PORT"}},
-		"VXLAN":       {checkUDPPort("VXLAN", netip.AddrPortFrom(local, uint16(udpPort)), dataPathPortFlag), []string{fmt.Sprintf("VXLAN port %d/udp is in use by", udpPort), me, "--data-path-port"}},
-		"an address of another machine": {checkUDPPort("gossip", netip.MustParseAddrPort("192.0.2.1:7946"), "--gossip-port"),
+		"VXLAN":       {listen.CheckUDP("VXLAN", netip.AddrPortFrom(local, uint16(udpPort)), listen.DataPathPortFlag), []string{fmt.Sprintf("VXLAN port %d/udp is in use by", udpPort), me, "--data-path-port"}},
+		"an address of another machine": {listen.CheckUDP("gossip", netip.MustParseAddrPort("192.0.2.1:7946"), "--gossip-port"),
 			[]string{"address 192.0.2.1 is not one of this machine's", "--advertise-addr"}},
 	} {
 		for _, w := range k.want {
@@ -390,12 +358,9 @@ func TestTakenPorts(t *testing.T) {
 		}
 	}
 	if tcpPort != udpPort {
-		if err := checkUDPPort("gossip", netip.AddrPortFrom(local, 0), ""); err != nil {
+		if err := listen.CheckUDP("gossip", netip.AddrPortFrom(local, 0), ""); err != nil {
 			t.Errorf("a free port: %v", err)
 		}
-	}
-	if o := portOwner("tcp", 1); o != "" {
-		t.Errorf("port 1 is held by %s", o)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/runtime"
@@ -97,10 +98,10 @@ func (a *nodeAPI) ImageFetch(ctx context.Context, req *connect.Request[shoalv1.I
 		return err
 	}
 	if err := spec.ValidateImage(r.Image); err != nil {
-		return invalid("%s", err)
+		return apierr.Invalid("%s", err)
 	}
 	if r.Digest == "" || len(r.Nodes) == 0 {
-		return invalid("image %s: the request needs its digest and the nodes that have it", r.Image)
+		return apierr.Invalid("image %s: the request needs its digest and the nodes that have it", r.Image)
 	}
 	send := serially(stream.Send)
 	err = a.transfer(ctx, send, func(ctx context.Context, progress func(string)) error {

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/msgio"
@@ -33,7 +34,7 @@ func (m *member) lookAtImages(ctx context.Context) {
 		return // containerd is away, of which others tell; it has the images still
 	}
 	if m.images.hold(all) {
-		wake(m.reportWake)
+		wake.Up(m.reportWake)
 	}
 }
 

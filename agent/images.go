@@ -12,6 +12,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
@@ -78,7 +80,7 @@ func (m *member) imagesLoop() {
 		m.images.mu.Unlock()
 		if changed && m.ctx.Err() == nil {
 			m.log.Info("containers", "can_run", ok, "why_not", why)
-			wake(m.reportWake)
+			wake.Up(m.reportWake)
 		}
 		if ok {
 			m.lookAtImages(m.ctx)
@@ -114,7 +116,7 @@ func (m *member) imagesLoop() {
 // imageStore is the node's, or an error for the caller.
 func (a *nodeAPI) imageStore() (runtime.Images, error) {
 	if a.cfg.Images == nil {
-		return nil, precondition("%s", noContainers)
+		return nil, apierr.Precondition("%s", noContainers)
 	}
 	return a.cfg.Images, nil
 }
@@ -165,7 +167,7 @@ func (a *nodeAPI) ImagePull(ctx context.Context, req *connect.Request[shoalv1.Im
 		return err
 	}
 	if err := spec.ValidateImage(req.Msg.Image); err != nil {
-		return invalid("%s", err)
+		return apierr.Invalid("%s", err)
 	}
 	was, _, _ := s.InspectImage(ctx, req.Msg.Image)
 	send := serially(stream.Send)
@@ -209,10 +211,10 @@ func (a *nodeAPI) ImagePush(ctx context.Context, req *connect.Request[shoalv1.Im
 	}
 	p, ok := s.(runtime.ImagePusher)
 	if !ok {
-		return precondition("%s", "this agent can't push images")
+		return apierr.Precondition("%s", "this agent can't push images")
 	}
 	if err := spec.ValidateImage(req.Msg.Image); err != nil {
-		return invalid("%s", err)
+		return apierr.Invalid("%s", err)
 	}
 	send := serially(stream.Send)
 	ctx, cancel := context.WithCancel(ctx)
@@ -258,7 +260,7 @@ func (a *nodeAPI) ImageResolve(ctx context.Context, req *connect.Request[shoalv1
 		return nil, err
 	}
 	if err := spec.ValidateImage(req.Msg.Image); err != nil {
-		return nil, invalid("%s", err)
+		return nil, apierr.Invalid("%s", err)
 	}
 	var found runtime.ResolvedImage
 	if r, ok := s.(runtime.ImageResolver); ok {
@@ -327,7 +329,7 @@ func (a *nodeAPI) ImageLoad(ctx context.Context, stream *connect.ClientStream[sh
 	}
 	if name != "" {
 		if err := spec.ValidateImage(name); err != nil {
-			return nil, invalid("%s", err)
+			return nil, apierr.Invalid("%s", err)
 		}
 	}
 	r, w := io.Pipe()
@@ -367,7 +369,7 @@ func (a *nodeAPI) ImageSave(ctx context.Context, req *connect.Request[shoalv1.Im
 		return err
 	}
 	if len(req.Msg.Images) == 0 {
-		return invalid("no image given")
+		return apierr.Invalid("no image given")
 	}
 	return imageError(s.Save(ctx, req.Msg.Images, chunks{stream}))
 }

@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -18,10 +19,10 @@ func (a *nodeAPI) ImageTag(ctx context.Context, req *connect.Request[shoalv1.Ima
 	}
 	tagger, ok := s.(runtime.ImageTagger)
 	if !ok {
-		return nil, precondition("%s", "this node doesn't support image tags")
+		return nil, apierr.Precondition("%s", "this node doesn't support image tags")
 	}
 	if err := spec.ValidateImage(req.Msg.Name); err != nil {
-		return nil, invalid("%s", err)
+		return nil, apierr.Invalid("%s", err)
 	}
 	if err := tagger.TagImage(ctx, req.Msg.Image, req.Msg.Name); err != nil {
 		return nil, imageError(err)

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -29,7 +30,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		return connect.NewResponse(resp), nil
 	}
 	if a.ident.Cluster.ID != "" {
-		return nil, precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
+		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
 	}
 	r := req.Msg
 	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Created: time.Now().UnixMilli()}
@@ -40,7 +41,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		cluster.DataPathPort = DefaultDataPathPort
 	}
 	if cluster.DataPathPort < 1024 || cluster.DataPathPort > 49151 {
-		return nil, invalid("data path port %d is out of range: use 1024 to 49151, outside of the ephemeral ports", cluster.DataPathPort)
+		return nil, apierr.Invalid("data path port %d is out of range: use 1024 to 49151, outside of the ephemeral ports", cluster.DataPathPort)
 	}
 	pools := r.AddressPools
 	if len(pools) == 0 {
@@ -49,7 +50,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	for _, p := range pools {
 		pfx, err := netip.ParsePrefix(p)
 		if err != nil {
-			return nil, invalid("address pool %q: want an address and a prefix length, like 10.0.0.0/8", p)
+			return nil, apierr.Invalid("address pool %q: want an address and a prefix length, like 10.0.0.0/8", p)
 		}
 		cluster.Pools = append(cluster.Pools, pfx)
 	}

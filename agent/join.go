@@ -12,6 +12,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -28,17 +30,17 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	}
 	defer a.mu.Unlock()
 	if a.ident.Cluster.ID != "" {
-		return nil, precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
+		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
 	}
 	r := req.Msg
 	switch r.Role {
 	case "", spec.RoleManager, spec.RoleWorker:
 	default:
-		return nil, invalid("role %q: use manager or worker", r.Role)
+		return nil, apierr.Invalid("role %q: use manager or worker", r.Role)
 	}
 	remote := r.Remote
 	if remote == "" {
-		return nil, invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
+		return nil, apierr.Invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
 	}
 	remote, err := managerAddr(remote)
 	if err != nil {
@@ -54,7 +56,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		return nil, err
 	}
 	if at == netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)) {
-		return nil, invalid("%s is this node itself: give the address of a manager in the cluster", remote)
+		return nil, apierr.Invalid("%s is this node itself: give the address of a manager in the cluster", remote)
 	}
 	if err := a.checkPorts(ident); err != nil {
 		return nil, err
@@ -112,7 +114,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		if ident.Number == 0 {
 			return fmt.Errorf("the manager's answer has no node number")
 		}
-		if err := checkUDPPort("VXLAN", netip.AddrPortFrom(ident.dataPath(), uint16(ident.Cluster.DataPathPort)), dataPathPortFlag); err != nil {
+		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(ident.dataPath(), uint16(ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
 			return err
 		}
 		ident.Managers = []string{remote}

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -95,9 +96,9 @@ func (m *member) depart(ctx context.Context, force bool) error {
 	if m.role() == spec.RoleManager && managers == 0 {
 		if !force {
 			if others == 0 {
-				return precondition("this is the last node: leaving deletes the cluster with all services and networks: confirm with 'shoal leave --force'")
+				return apierr.Precondition("this is the last node: leaving deletes the cluster with all services and networks: confirm with 'shoal leave --force'")
 			}
-			return precondition("this node is the last manager: leaving ends the cluster for %d other nodes too: promote one first, or run 'shoal leave --force'", others)
+			return apierr.Precondition("this node is the last manager: leaving ends the cluster for %d other nodes too: promote one first, or run 'shoal leave --force'", others)
 		}
 		return nil
 	}

@@ -8,6 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -67,7 +69,7 @@ func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.Unlo
 	open := m.manager != nil || len(m.sealKey) > 0
 	m.mu.Unlock()
 	if open {
-		return nil, precondition("this node is not locked")
+		return nil, apierr.Precondition("this node is not locked")
 	}
 	key, err := control.OpenLock(m.cfg.DataDir, req.Msg.Key)
 	if err != nil {
@@ -84,6 +86,6 @@ func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.Unlo
 			return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("this node is unlocked, but did not start as a manager within %s: %w", managerWait, m.managerFault()))
 		}
 	}
-	wake(m.certWake)
+	wake.Up(m.certWake)
 	return connect.NewResponse(&shoalv1.UnlockResponse{}), nil
 }

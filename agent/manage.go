@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -74,7 +75,7 @@ func (m *member) keepManager() {
 		m.mu.Lock()
 		m.managerErr = nil
 		m.mu.Unlock()
-		wake(m.reportWake)
+		wake.Up(m.reportWake)
 	})
 }
 

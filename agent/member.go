@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	goruntime "runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,8 +21,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -128,7 +130,7 @@ func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.L
 	addr := netip.AddrPortFrom(ident.listen(), uint16(ident.ControlPort))
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(addr))
 	if err != nil {
-		return nil, listenError("control", "tcp", addr, "--control-port", err)
+		return nil, listen.Explain("control", "tcp", addr, "--control-port", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel,
@@ -410,24 +412,17 @@ func (m *member) templateContext(t spec.Task) (spec.TemplateContext, error) {
 	return spec.TemplateContext{}, fmt.Errorf("can't expand the templates of task %s: this node doesn't know its service", t.Name)
 }
 
-func wake(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
 // publish implements plumbing.
 func (m *member) publish() {
 	m.publishMu.Lock()
 	m.say()
 	m.publishMu.Unlock()
 	m.data.Wake()
-	wake(m.reportWake)
+	wake.Up(m.reportWake)
 }
 
 // publishStatus implements plumbing.
-func (m *member) publishStatus() { wake(m.reportWake) }
+func (m *member) publishStatus() { wake.Up(m.reportWake) }
 
 // say tells gossip what runs here, once all of it is known. publishMu is held.
 func (m *member) say() {
@@ -577,11 +572,11 @@ func (m *member) reportLoop() {
 		m.mu.Unlock()
 		if err := m.report(); err != nil && m.ctx.Err() == nil {
 			m.log.Debug("report failed", "error", err)
-			if removed(err) {
+			if apierr.Removed(err) {
 				m.evicted(err.Error())
 			}
 			sleep.For(m.ctx, m.patience(100*time.Millisecond))
-			wake(m.reportWake)
+			wake.Up(m.reportWake)
 		}
 	}
 }
@@ -645,49 +640,10 @@ func (m *member) report() error {
 	m.answer()
 	m.mover.Changed(resp.Msg.VolumesIndex)
 	if m.images.reported(req.ImagesSum, resp.Msg.WantImages); resp.Msg.WantImages {
-		wake(m.reportWake)
+		wake.Up(m.reportWake)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.Copy(m.acked, sent)
 	return nil
 }
-
-// notLocalError says that no interface of this machine has an address.
-type notLocalError struct {
-	addr netip.Addr
-	node string // the node that joined with the address; empty: it is about to join
-}
-
-func (e *notLocalError) Error() string {
-	if e.node != "" {
-		return fmt.Sprintf("node %s joined with the address %s, which this machine doesn't have", e.node, e.addr)
-	}
-	return fmt.Sprintf("address %s is not one of this machine's: give one of its own with --advertise-addr", e.addr)
-}
-
-// listenError explains a port that can't be listened on.
-func listenError(what, proto string, addr netip.AddrPort, flag string, err error) error {
-	owner := ""
-	if o := portOwner(proto, addr.Port()); o != "" {
-		owner = " by " + o
-	}
-	if errors.Is(err, errAddrInUse) {
-		return fmt.Errorf("%s port %s/%s is in use%s: stop that program, or %s PORT", what, strconv.Itoa(int(addr.Port())), proto, owner, how(flag))
-	}
-	if errors.Is(err, errAddrNotAvail) {
-		return &notLocalError{addr: addr.Addr()}
-	}
-	return fmt.Errorf("listen on %s %s: %w", proto, addr, err)
-}
-
-// how says where a flag is given: the VXLAN port is the whole cluster's, and
-// fixed when that is made.
-func how(flag string) string {
-	if flag == dataPathPortFlag {
-		return "create the cluster with 'shoal init' " + flag
-	}
-	return "start the agent with " + flag
-}
-
-const dataPathPortFlag = "--data-path-port"

@@ -20,6 +20,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
@@ -156,10 +157,10 @@ func (a *nodeAPI) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.E
 	}
 	start := first.GetStart()
 	if start == nil {
-		return invalid("exec: the first message must be a start request")
+		return apierr.Invalid("exec: the first message must be a start request")
 	}
 	if len(start.Command) == 0 && !start.Attach {
-		return invalid("exec: no command is given")
+		return apierr.Invalid("exec: no command is given")
 	}
 	var m *member
 	var t spec.Task

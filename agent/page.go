@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
 
@@ -38,13 +39,13 @@ func (a *Agent) servePage(ctx context.Context, wg *sync.WaitGroup) error {
 		}
 	}
 	if page.Socket != "" {
-		switch ln, err := listenUnixAs("--ui-socket", page.Socket); {
+		switch ln, err := listen.Unix("--ui-socket", page.Socket); {
 		case err != nil && page.SocketOptional:
 			a.log.Warn("not serving the page on a socket; choose another with --ui-socket", "error", err)
 		case err != nil:
 			return fmt.Errorf("--ui-socket %s: %w", page.Socket, err)
 		default:
-			if err := giveToGroup(page.Socket, a.cfg.SocketGroup); err != nil {
+			if err := listen.GiveToGroup(page.Socket, a.cfg.SocketGroup); err != nil {
 				return errors.Join(err, ln.Close())
 			}
 			wg.Go(func() { serve(ln) })

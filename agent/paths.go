@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -358,7 +359,7 @@ func (m *member) pathsChanged() {
 		m.log.Warn("nodes unreachable over VXLAN", "nodes", strings.Join(names, ", "), "open", m.pathPort())
 	}
 	m.data.Wake()
-	wake(m.reportWake)
+	wake.Up(m.reportWake)
 }
 
 // pathPort is what the underlay has to let pass.

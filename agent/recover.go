@@ -8,6 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -27,12 +29,12 @@ func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, e
 	m := a.current()
 	if m == nil {
 		if a.ident.Cluster.ID == "" {
-			return nil, precondition("this node is in no cluster, so there is nothing to recover: use 'shoal snapshot restore' for a snapshot, or 'shoal init' for a new cluster")
+			return nil, apierr.Precondition("this node is in no cluster, so there is nothing to recover: use 'shoal snapshot restore' for a snapshot, or 'shoal init' for a new cluster")
 		}
 		return nil, a.noMember()
 	}
 	if m.role() != spec.RoleManager {
-		return nil, precondition("this node is a worker and doesn't have the cluster's state: run this on a remaining manager; if there is none, run 'shoal leave' and 'shoal snapshot restore'")
+		return nil, apierr.Precondition("this node is a worker and doesn't have the cluster's state: run this on a remaining manager; if there is none, run 'shoal leave' and 'shoal snapshot restore'")
 	}
 	if err := m.awaitNoLeader(ctx); err != nil {
 		return nil, err
@@ -85,13 +87,13 @@ func (a *localAPI) restoreHere(ctx context.Context, req *shoalv1.RestoreSnapshot
 	case m == nil:
 		return nil, a.noMember()
 	case info.Cluster != m.ident.Cluster.ID:
-		return nil, precondition("the snapshot is of cluster %s, and this node is in cluster %s: restore it on a node that isn't in a cluster ('shoal leave')", info.Cluster, m.ident.Cluster.ID)
+		return nil, apierr.Precondition("the snapshot is of cluster %s, and this node is in cluster %s: restore it on a node that isn't in a cluster ('shoal leave')", info.Cluster, m.ident.Cluster.ID)
 	case m.role() != spec.RoleManager:
-		return nil, precondition("this node is a worker of the cluster: restore the snapshot on a remaining manager, or on a node that is in no cluster")
+		return nil, apierr.Precondition("this node is a worker of the cluster: restore the snapshot on a remaining manager, or on a node that is in no cluster")
 	case req.AdvertiseAddr != "":
-		return nil, invalid("this node is already in the cluster, at %s: its address can't be changed", m.ident.Addr)
+		return nil, apierr.Invalid("this node is already in the cluster, at %s: its address can't be changed", m.ident.Addr)
 	case !req.Force:
-		return nil, precondition("this node is already in the cluster: use --force to discard all changes since the snapshot of %s", info.Saved.UTC().Format(time.RFC3339))
+		return nil, apierr.Precondition("this node is already in the cluster: use --force to discard all changes since the snapshot of %s", info.Saved.UTC().Format(time.RFC3339))
 	}
 	if mgr := m.fsm.Load(); mgr == nil || !mgr.Alone() {
 		if err := m.awaitNoLeader(ctx); err != nil {
@@ -207,7 +209,7 @@ func (m *member) awaitNoLeader(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return precondition("the cluster has a leader (%s), so it needs no recovery: remove lost managers with 'shoal node rm --force'", m.nodeName(m.leader()))
+			return apierr.Precondition("the cluster has a leader (%s), so it needs no recovery: remove lost managers with 'shoal node rm --force'", m.nodeName(m.leader()))
 		}
 		if !sleep.For(ctx, 50*time.Millisecond) {
 			return ctx.Err()
@@ -259,7 +261,7 @@ func (m *member) remake(ctx context.Context, replace func(control.ManagerConfig)
 	defer cancel()
 	for {
 		if mgr := m.fsm.Load(); mgr != nil && mgr.IsLeader() {
-			wake(m.reportWake)
+			wake.Up(m.reportWake)
 			return nil
 		}
 		if !sleep.For(ctx, 20*time.Millisecond) {

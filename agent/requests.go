@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -131,7 +132,7 @@ func (a *nodeAPI) Requests(ctx context.Context, req *connect.Request[shoalv1.Req
 		return nil, err
 	}
 	if req.Msg.Service == "" {
-		return nil, invalid("the request names no service: set its ID")
+		return nil, apierr.Invalid("the request names no service: set its ID")
 	}
 	now, out := time.Now(), &shoalv1.RequestsResponse{}
 	if m.cfg.Requests != nil {

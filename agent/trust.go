@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -156,7 +157,7 @@ func (m *member) takeNodes(a *assignment) {
 		}
 	}
 	m.peer.Recheck()
-	wake(m.certWake)
+	wake.Up(m.certWake)
 }
 
 // Timers of the node's own certificate.
@@ -275,7 +276,7 @@ func (m *member) settleCertificate() error {
 		return err
 	}
 	m.renewed = nil
-	wake(m.reportWake)
+	wake.Up(m.reportWake)
 	info, _ := m.creds.Info()
 	m.log.Info("certificate renewed", "role", info.Role, "until", info.Until.UTC().Format(time.RFC3339), "ca", info.Root)
 	return nil
@@ -297,7 +298,7 @@ func (m *member) setRole(role string) error {
 		err = m.giveUp()
 	}
 	m.g.SetMeta(name, number, role)
-	wake(m.reportWake)
+	wake.Up(m.reportWake)
 	return err
 }
 
@@ -342,12 +343,6 @@ func (m *member) awaitManager(ctx context.Context, mgr *control.Manager) (string
 
 // managerWait bounds the time that a joining manager waits for the others.
 const managerWait = time.Minute
-
-// removed tells whether the managers say that they don't know this node.
-func removed(err error) bool {
-	var ce *connect.Error
-	return connect.CodeOf(err) == connect.CodeNotFound || errors.As(err, &ce) && ce.Meta().Get(peer.RemovedHeader) != ""
-}
 
 // finding is a check of doctor's.
 type finding struct{ status, message, hint string }

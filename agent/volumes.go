@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -24,7 +25,7 @@ import (
 
 func (a *nodeAPI) volumeStore() (*volume.Store, error) {
 	if a.cfg.Volumes == nil {
-		return nil, precondition("this agent doesn't support volumes")
+		return nil, apierr.Precondition("this agent doesn't support volumes")
 	}
 	return a.cfg.Volumes, nil
 }
@@ -141,7 +142,7 @@ func (a *nodeAPI) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1
 		name = hex.EncodeToString(b[:])
 	}
 	if err := spec.ValidateVolumeName(name); err != nil {
-		return nil, invalid("%s", err)
+		return nil, apierr.Invalid("%s", err)
 	}
 	v, _, err := s.CreateWith(volume.Volume{Name: name, Labels: req.Msg.Labels, Options: req.Msg.Options})
 	if err != nil {
@@ -192,11 +193,11 @@ func (a *nodeAPI) VolumeImport(ctx context.Context, stream *connect.ClientStream
 		return nil, err
 	}
 	if !stream.Receive() {
-		return nil, invalid("no volume name given")
+		return nil, apierr.Invalid("no volume name given")
 	}
 	name := stream.Msg().Name
 	if err := spec.ValidateVolumeName(name); err != nil {
-		return nil, invalid("%s", err)
+		return nil, apierr.Invalid("%s", err)
 	}
 	in := &msgio.Reader{Data: stream.Msg().Data, Next: func() ([]byte, error) {
 		if stream.Receive() {

@@ -1,0 +1,27 @@
+// Package apierr builds and recognizes the errors of API calls.
+package apierr
+
+import (
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/peer"
+)
+
+// Invalid returns the error for a request with a wrong argument.
+func Invalid(format string, args ...any) error {
+	return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf(format, args...))
+}
+
+// Precondition returns the error for a request that the node's state doesn't allow.
+func Precondition(format string, args ...any) error {
+	return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
+}
+
+// Removed reports whether the managers say that they don't know this node.
+func Removed(err error) bool {
+	var ce *connect.Error
+	return connect.CodeOf(err) == connect.CodeNotFound || errors.As(err, &ce) && ce.Meta().Get(peer.RemovedHeader) != ""
+}
