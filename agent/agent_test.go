@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/leaktest"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -27,6 +28,38 @@ import (
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip/viptest"
 )
+
+func TestMain(m *testing.M) { leaktest.Main(m) }
+
+// leftTasks is a runtime that has the tasks of an earlier agent, and runs no others.
+type leftTasks struct {
+	runtime.Runtime
+	have sync.Map // runtime.Status by ID
+}
+
+func (l *leftTasks) add(id string, state runtime.State) {
+	l.have.Store(id, runtime.Status{ID: id, Name: id, State: state})
+}
+
+func (l *leftTasks) has(id string) bool {
+	_, ok := l.have.Load(id)
+	return ok
+}
+
+func (l *leftTasks) List(context.Context) (out []runtime.Status, _ error) {
+	for _, st := range l.have.Range {
+		out = append(out, st.(runtime.Status))
+	}
+	return out, nil
+}
+
+func (l *leftTasks) Remove(_ context.Context, id string) error {
+	l.have.Delete(id)
+	return nil
+}
+
+func (*leftTasks) Events(context.Context) <-chan runtime.Event { return nil }
+func (*leftTasks) Faults() map[string]string                   { return nil }
 
 // freePort is a TCP and UDP port of 127.0.0.1 that nobody holds now.
 func freePort(t *testing.T) int {
@@ -51,7 +84,7 @@ func freePort(t *testing.T) int {
 type testAgent struct {
 	t     *testing.T
 	cfg   Config
-	bench *bench
+	tasks *leftTasks
 	local shoalv1connect.LocalClient
 	ctl   shoalv1connect.ControlClient
 	stop  func()
@@ -60,8 +93,8 @@ type testAgent struct {
 func newAgent(t *testing.T, name string) *testAgent {
 	cfg := testConfig(t)
 	cfg.NodeName, cfg.ControlPort, cfg.GossipPort, cfg.AdvertiseAddr, cfg.Version = name, freePort(t), freePort(t), "127.0.0.1", "test"
-	a := &testAgent{t: t, bench: newBench(t)}
-	cfg.Runtime, cfg.Overlay, cfg.VIP, cfg.Ingress = a.bench, overlaytest.NewFake(netip.MustParseAddr("127.0.0.1"), 1500), &viptest.Fake{}, ingresstest.NewFake()
+	a := &testAgent{t: t, tasks: &leftTasks{}}
+	cfg.Runtime, cfg.Overlay, cfg.VIP, cfg.Ingress = a.tasks, overlaytest.NewFake(netip.MustParseAddr("127.0.0.1"), 1500), &viptest.Fake{}, ingresstest.NewFake()
 	cfg.Cleanup = func() error { return nil }
 	cfg.HostRoutes = func() []netip.Prefix { return nil }
 	cfg.Upstreams = func() []netip.AddrPort { return nil }
@@ -274,8 +307,8 @@ func TestAgentJoin(t *testing.T) {
 // no manager knows of, and ends it when it is told to.
 func TestStrays(t *testing.T) {
 	a := newAgent(t, "n1")
-	a.bench.have["t1"] = &fakeTask{Status: found(newTask("t1"), runtime.Running, 0)}
-	a.bench.have["t2"] = &fakeTask{Status: found(newTask("t2"), runtime.Exited, 0)}
+	a.tasks.add("t1", runtime.Running)
+	a.tasks.add("t2", runtime.Exited)
 	cleaned := 0
 	a.cfg.Cleanup = func() error { cleaned++; return nil }
 	a.start()
@@ -297,11 +330,15 @@ func TestStrays(t *testing.T) {
 	if _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{})); err == nil || !strings.Contains(err.Error(), "in no cluster") {
 		t.Errorf("leave without force: %v", err)
 	}
-	a.bench.never("remove t1")
+	if !a.tasks.has("t1") {
+		t.Error("leave without force removed t1")
+	}
 	if _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{Force: true})); err != nil {
 		t.Fatal(err)
 	}
-	a.bench.await("remove t1")
+	if a.tasks.has("t1") {
+		t.Error("leave with force kept t1")
+	}
 	if d := doctor(); strings.Contains(d, "error tasks") || cleaned != 1 {
 		t.Errorf("cleaned %d times, and doctor says\n%s", cleaned, d)
 	}

@@ -221,8 +221,8 @@ func (m *member) assign(a *assignment) {
 			m.follow(*n)
 		}
 	}
-	if m.tasks.hasAdopted() {
-		m.tasks.assign(m.ident.NodeID, a.Tasks, true)
+	if m.tasks.HasAdopted() {
+		m.tasks.Assign(m.ident.NodeID, a.Tasks, true)
 	}
 	m.data.Wake()
 	wake.Up(m.assignWake)

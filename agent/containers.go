@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/runtime"
@@ -24,108 +24,20 @@ func unfit(what string, t spec.Task, err error) error {
 	return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("%s task %s: %w", what, t.Name, err))
 }
 
-var (
-	errAlreadyPaused = errors.New("it is already paused")
-	errNotPaused     = errors.New("it is not paused")
-)
-
 // Pause freezes the processes of a task, or has them go on.
 func (a *nodeAPI) Pause(ctx context.Context, req *connect.Request[shoalv1.PauseRequest]) (*connect.Response[shoalv1.PauseResponse], error) {
 	m, t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return nil, err
 	}
-	err = m.tasks.pause(ctx, t.ID, !req.Msg.Resume)
-	if errors.Is(err, errAlreadyPaused) || errors.Is(err, errNotPaused) { // by this code clients know it
+	err = m.tasks.Pause(ctx, t.ID, !req.Msg.Resume)
+	if errors.Is(err, runner.ErrAlreadyPaused) || errors.Is(err, runner.ErrNotPaused) { // by this code clients know it
 		return nil, connect.NewError(connect.CodeAlreadyExists, fmt.Errorf("task %s: %w", t.Name, err))
 	}
 	if err != nil {
 		return nil, unfit(map[bool]string{false: "pause", true: "resume"}[req.Msg.Resume], t, err)
 	}
 	return connect.NewResponse(&shoalv1.PauseResponse{}), nil
-}
-
-// pauseDrain is how long a replica that is to be paused waits for the balancers to let go of
-// it: what they sent it afterwards would wait for as long as it is paused.
-const pauseDrain = 5 * time.Second
-
-// pause freezes a task, which takes no new connections meanwhile, or has it go on.
-func (m *tasks) pause(ctx context.Context, id string, freeze bool) error {
-	p, ok := m.rt.(runtime.Pauser)
-	if !ok {
-		return errors.New("this agent can't pause tasks")
-	}
-	m.mu.Lock()
-	r := m.runners[id]
-	m.mu.Unlock()
-	if r == nil {
-		return errors.New("its program is not running")
-	}
-	if st, err := r.programState(ctx); err != nil || st.State != runtime.Running {
-		return errors.New("its program is not running")
-	}
-	frozen := p.Paused(id)
-	switch {
-	case freeze && frozen:
-		return errAlreadyPaused
-	case !freeze && !frozen:
-		return errNotPaused
-	case !freeze:
-		r.pausing.Lock()
-		defer r.pausing.Unlock()
-		if err := p.Pause(ctx, id, false); err != nil {
-			return err
-		}
-		r.judge(func(f *fitness) { f.paused = false })
-		return nil
-	}
-	served, endCheck := false, func() {}
-	r.set(func() {
-		if served = r.serves(); served {
-			draining := spec.EndpointDraining
-			r.endpoint = &draining
-		}
-		r.fit.paused = true
-		if r.endCheck != nil {
-			endCheck = r.endCheck
-		}
-	})
-	endCheck()
-	r.pausing.Lock()
-	defer r.pausing.Unlock()
-	if served {
-		dctx, cancel := context.WithTimeout(ctx, pauseDrain)
-		defer cancel()
-		if err := r.plumbing.settled(dctx); err != nil && ctx.Err() == nil {
-			r.log.Warn("pausing a task before every node confirmed draining it", "task", r.name(), "error", err)
-		}
-	}
-	err := ctx.Err()
-	if err == nil {
-		err = p.Pause(ctx, id, true)
-	}
-	if err != nil {
-		r.set(func() { r.fit.paused = false })
-	}
-	r.kick()
-	return err
-}
-
-// resumed takes note that a signal has had a paused task go on.
-func (m *tasks) resumed(id string) {
-	m.mu.Lock()
-	r := m.runners[id]
-	m.mu.Unlock()
-	if r != nil {
-		r.judge(func(f *fitness) { f.paused = false })
-	}
-}
-
-// isPaused tells whether the task is paused.
-func (r *runner) isPaused() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.fit.paused
 }
 
 // Limit sets the limits of a running task.
@@ -223,8 +135,8 @@ func (a *nodeAPI) Commit(ctx context.Context, req *connect.Request[shoalv1.Commi
 // frozen runs fn while a task is paused, if that is wanted and possible: files that are
 // written meanwhile would be half in the image.
 func (a *nodeAPI) frozen(ctx context.Context, t spec.Task, wanted bool, fn func() (string, error)) (string, error) {
-	if m := a.current(); m != nil && wanted && m.tasks.pause(ctx, t.ID, true) == nil {
-		defer func() { _ = m.tasks.pause(context.WithoutCancel(ctx), t.ID, false) }()
+	if m := a.current(); m != nil && wanted && m.tasks.Pause(ctx, t.ID, true) == nil {
+		defer func() { _ = m.tasks.Pause(context.WithoutCancel(ctx), t.ID, false) }()
 	}
 	return fn()
 }

@@ -19,33 +19,7 @@ func lookAtListeners(m *member) map[string]*findings.Finding {
 	if !ok || !a.known() {
 		return nil
 	}
-	return m.listeners.Look(reader, findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}, m.tasks.listening(cutOff(m.ctx, m.cfg.Tracer, m.data.View())), time.Now())
-}
-
-// listening returns the tasks whose programs may be expected to listen. damage is for those that own their network.
-func (m *tasks) listening(damage func(task string) *findings.Finding) []findings.Task {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	out := make([]findings.Task, 0, len(m.runners))
-	for _, r := range m.runners {
-		t, state := &r.task, r.status.State
-		if r.sandbox == nil || r.sandbox.Netns == "" || t.Desired != spec.DesiredRunning || state != spec.TaskStarting && state != spec.TaskRunning {
-			continue
-		}
-		x := findings.Task{ID: t.ID, Netns: r.sandbox.Netns, Service: t.Service, Status: r.status, Attachments: r.attachments(), Ports: t.Ports}
-		if r.sandbox.Owns() {
-			x.Damage = damage
-		}
-		for _, a := range x.Attachments {
-			if a.Service != "" {
-				x.Service = a.Service
-			}
-		}
-		if !t.Spec.Owner.Foreign() || x.Service != "" || len(x.Ports) > 0 { // else it is its owner's affair
-			out = append(out, x)
-		}
-	}
-	return out
+	return m.listeners.Look(reader, findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}, m.tasks.Listeners(cutOff(m.ctx, m.cfg.Tracer, m.data.View())), time.Now())
 }
 
 // reportedFindings lists what the nodes have told the managers about their tasks, once for all nodes that

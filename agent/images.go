@@ -389,11 +389,3 @@ func (c chunks) Write(b []byte) (int, error) {
 	}
 	return n, nil
 }
-
-// healthCommand is what a health check runs.
-func healthCommand(h spec.HealthCheck) []string {
-	if len(h.Exec) > 0 {
-		return h.Exec
-	}
-	return []string{"/bin/sh", "-c", h.Command}
-}

@@ -59,7 +59,7 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
 	defer cancel()
 	var errs []error
-	if err := m.tasks.stopAll(sctx); err != nil {
+	if err := m.tasks.StopAll(sctx); err != nil {
 		errs = append(errs, err)
 	}
 	if err := m.g.Leave(sctx); err != nil {

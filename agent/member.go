@@ -25,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -68,7 +69,7 @@ type member struct {
 	byID     *http.Client                 // calls nodes by their IDs
 
 	g        *gossip.Gossip
-	tasks    *tasks
+	tasks    *runner.Tasks
 	sessions sessions
 	images   imageKeeper
 	mover    *mover.Mover // nil: the node has no volumes
@@ -277,12 +278,15 @@ func (m *member) start() error {
 	m.g = g // the Manager and the Forwarder may run already, and look
 	m.mu.Unlock()
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
-	m.tasks = &tasks{rt: m.cfg.Runtime, dns: m.dns, instance: m.cfg.Instance, hostAddr: m.ident.dataPath(), search: m.cfg.SearchDomains,
-		log: m.log, plumbing: m, poll: m.cfg.Poll, runners: map[string]*runner{}, docker: m.cfg.Docker, dockerSocket: m.cfg.DockerSocket, dockerGroup: m.cfg.SocketGroup}
-	m.tasks.count, m.tasks.owners = m.countTask, ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks"))
-	m.tasks.examiner, _ = m.cfg.Tracer.(trace.Examiner)
+	examiner, _ := m.cfg.Tracer.(trace.Examiner)
+	m.tasks = runner.New(runner.Config{
+		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.dataPath(),
+		Search: m.cfg.SearchDomains, Count: m.countTask, Poll: m.cfg.Poll, Examiner: examiner,
+		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
+		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
+	})
 	m.startRequests()
-	m.tasks.begin(m.ctx)
+	m.tasks.Begin(m.ctx, m)
 
 	m.wg.Go(func() {
 		if err := g.Run(m.ctx); err != nil && m.ctx.Err() == nil {
@@ -293,7 +297,13 @@ func (m *member) start() error {
 	m.joinKnown()
 	m.answer() // silence begins now
 	m.began = m.answered
-	m.wg.Go(m.runtimeLoop)
+	m.wg.Go(func() {
+		m.tasks.Run(m.ctx, m.ident.NodeID, func() (*dataplane.Assignment, bool) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.assigned.plane(), m.fresh
+		})
+	})
 	m.wg.Go(func() { m.data.Run(m.ctx, g) })
 	m.wg.Go(m.assignLoop)
 	m.wg.Go(m.saveLoop)
@@ -317,7 +327,7 @@ func (m *member) stop() {
 	m.wg.Wait()
 	m.peer.Close() // what was dialed meanwhile
 	if m.tasks != nil {
-		m.tasks.wait()
+		m.tasks.Wait()
 		m.dns.Close()
 	}
 }
@@ -367,15 +377,15 @@ func (m *member) liveness() map[string]spec.Liveness {
 	return out
 }
 
-// blobs implements plumbing.
-func (m *member) blobs(ctx context.Context, ids []string) ([]spec.Blob, error) {
+// Blobs implements runner.Node.
+func (m *member) Blobs(ctx context.Context, ids []string) ([]spec.Blob, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	resp, err := m.client.TaskBlobs(ctx, connect.NewRequest(&shoalv1.TaskBlobsRequest{Node: m.ident.NodeID, Ids: ids}))
 	switch connect.CodeOf(err) {
 	case connect.CodeNotFound, connect.CodePermissionDenied:
 		if err != nil {
-			return nil, fmt.Errorf("secrets and configs: %w: %w", errNotGiven, err)
+			return nil, fmt.Errorf("secrets and configs: %w: %w", runner.ErrNotGiven, err)
 		}
 	}
 	if err != nil {
@@ -394,8 +404,8 @@ func (m *member) blobs(ctx context.Context, ids []string) ([]spec.Blob, error) {
 	return out, nil
 }
 
-// templateContext implements plumbing.
-func (m *member) templateContext(t spec.Task) (spec.TemplateContext, error) {
+// TemplateContext implements runner.Node.
+func (m *member) TemplateContext(t spec.Task) (spec.TemplateContext, error) {
 	node := spec.Node{ID: m.ident.NodeID, Name: m.ident.Name}
 	if t.Service == "" {
 		return spec.NewTemplateContext(spec.Service{}, node, t), nil
@@ -412,8 +422,8 @@ func (m *member) templateContext(t spec.Task) (spec.TemplateContext, error) {
 	return spec.TemplateContext{}, fmt.Errorf("can't expand the templates of task %s: this node doesn't know its service", t.Name)
 }
 
-// publish implements plumbing.
-func (m *member) publish() {
+// Publish implements runner.Node.
+func (m *member) Publish() {
 	m.publishMu.Lock()
 	m.say()
 	m.publishMu.Unlock()
@@ -421,19 +431,19 @@ func (m *member) publish() {
 	wake.Up(m.reportWake)
 }
 
-// publishStatus implements plumbing.
-func (m *member) publishStatus() { wake.Up(m.reportWake) }
+// PublishStatus implements runner.Node.
+func (m *member) PublishStatus() { wake.Up(m.reportWake) }
 
 // say tells gossip what runs here, once all of it is known. publishMu is held.
 func (m *member) say() {
-	if m.tasks.whole() {
-		m.g.SetEndpoints(m.tasks.endpoints())
+	if m.tasks.Whole() {
+		m.g.SetEndpoints(m.tasks.Endpoints())
 		m.said.Store(true)
 	}
 }
 
-// network implements plumbing.
-func (m *member) network(id string) (spec.Network, bool) {
+// Network implements runner.Node.
+func (m *member) Network(id string) (spec.Network, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.assigned.plane().Network(id)
@@ -443,9 +453,9 @@ func (m *member) network(id string) (spec.Network, bool) {
 // longer than they take to elect another leader.
 const aloneAfter = 5 * time.Second
 
-// alone implements plumbing. A report whose answer was lost may have told a manager all
+// Alone implements runner.Node. A report whose answer was lost may have told a manager all
 // the same: what that one decided ends the task when it is heard of.
-func (m *member) alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool) {
+func (m *member) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t.Service == "" || m.assigned == nil || time.Since(m.answered) < aloneAfter+m.assigned.reportEvery()-reportInterval || m.acked[t.ID].State.Ended() {
@@ -466,18 +476,18 @@ func (m *member) answer() {
 	m.mu.Unlock()
 }
 
-// served implements plumbing, as far as is known here.
-func (m *member) served(t spec.Task) bool {
+// Served implements runner.Node, as far as is known here.
+func (m *member) Served(t spec.Task) bool {
 	return slices.ContainsFunc(m.g.Snapshot().Endpoints, func(e spec.Endpoint) bool {
 		return e.Service == t.Service && e.Task != t.ID && e.State == spec.EndpointActive
 	})
 }
 
-// settled implements plumbing.
-func (m *member) settled(ctx context.Context) error { return m.settle(ctx, m.g.Barrier) }
+// Settled implements runner.Node.
+func (m *member) Settled(ctx context.Context) error { return m.settle(ctx, m.g.Barrier) }
 
-// settledFor implements plumbing.
-func (m *member) settledFor(ctx context.Context, t spec.Task) error {
+// SettledFor implements runner.Node.
+func (m *member) SettledFor(ctx context.Context, t spec.Task) error {
 	return m.settle(ctx, func(ctx context.Context) ([]string, error) { return m.g.BarrierOn(ctx, networksOf(t)) })
 }
 
@@ -495,49 +505,10 @@ func (m *member) settle(ctx context.Context, others func(context.Context) ([]str
 	return err
 }
 
-// wired implements plumbing.
-func (m *member) wired(ctx context.Context, t spec.Task) error {
+// Wired implements runner.Node.
+func (m *member) Wired(ctx context.Context, t spec.Task) error {
 	m.hear(ctx, networksOf(t))
 	return m.data.Wired(ctx, t)
-}
-
-// ---- tasks ----
-
-// runtimeLoop adopts what an earlier agent left, and then passes on what ends.
-func (m *member) runtimeLoop() {
-	events := m.cfg.Runtime.Events(m.ctx)
-	for m.ctx.Err() == nil {
-		var known []spec.Task
-		m.mu.Lock()
-		if m.assigned != nil {
-			known = m.assigned.Tasks
-		}
-		m.mu.Unlock()
-		if err := m.tasks.adopt(m.ctx, known); err == nil {
-			break
-		} else if m.ctx.Err() == nil {
-			m.log.Error("can't list running tasks; retrying", "error", err)
-			sleep.For(m.ctx, time.Second)
-		}
-	}
-	m.mu.Lock()
-	assigned, fresh := m.assigned, m.fresh
-	m.mu.Unlock()
-	if assigned != nil {
-		m.tasks.assign(m.ident.NodeID, assigned.Tasks, fresh)
-	}
-	m.publish()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case e, ok := <-events:
-			if !ok {
-				return
-			}
-			m.tasks.event(e.ID)
-		}
-	}
 }
 
 // ---- reports ----
@@ -588,8 +559,8 @@ func (m *member) report() error {
 	req.Containers, req.ContainersWhy = m.images.state()
 	m.reportEncryption(req)
 	req.ImagesSum, req.Images = m.images.toReport()
-	req.TasksKnown = m.tasks.told() // before: what it says is in what follows
-	sent := m.tasks.statuses()
+	req.TasksKnown = m.tasks.Known() // before: what it says is in what follows
+	sent := m.tasks.Statuses()
 	failed := slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed())
 	m.mu.Lock()
 	req.Applied, req.ManagerReady = m.follows, m.manager != nil

@@ -467,9 +467,9 @@ func (m *member) collectTasks(out emit) {
 	m.mu.Unlock()
 	var tasks []taskFlow
 	names := map[string]bool{}
-	for id, st := range m.tasks.statuses() {
+	for id, st := range m.tasks.Statuses() {
 		states[st.State.String()]++
-		t, _, ok := m.tasks.find(id)
+		t, _, ok := m.tasks.Find(id)
 		if !ok || st.PID == 0 || st.State.Ended() {
 			continue
 		}

@@ -21,6 +21,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
@@ -131,7 +132,7 @@ func (a *nodeAPI) task(ctx context.Context, id string) (*member, spec.Task, erro
 	if err := a.adopted(ctx, m); err != nil {
 		return nil, spec.Task{}, err
 	}
-	t, _, ok := m.tasks.find(id)
+	t, _, ok := m.tasks.Find(id)
 	if !ok {
 		return nil, spec.Task{}, connect.NewError(connect.CodeNotFound, fmt.Errorf("task %s is not on node %s", id, m.name()))
 	}
@@ -141,7 +142,7 @@ func (a *nodeAPI) task(ctx context.Context, id string) (*member, spec.Task, erro
 // adopted waits until the tasks of an earlier agent are known: before, a task that is
 // not found may be there.
 func (a *nodeAPI) adopted(ctx context.Context, m *member) error {
-	for limit := time.Now().Add(startWait); !m.tasks.hasAdopted(); {
+	for limit := time.Now().Add(startWait); !m.tasks.HasAdopted(); {
 		if time.Now().After(limit) || m.ctx.Err() != nil || !sleep.For(ctx, 10*time.Millisecond) {
 			return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the agent of node %s has not loaded its tasks yet: see its log", m.ident.Name))
 		}
@@ -238,13 +239,13 @@ func (a *nodeAPI) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.E
 	}()
 	code, err := proc.Wait()
 	if start.Attach && !start.Rest && ctx.Err() == nil && !errors.Is(err, runtime.ErrClosing) {
-		m.tasks.hear(t.ID)
+		m.tasks.MarkExitRead(t.ID)
 	}
 	if errors.Is(err, runtime.ErrClosing) {
 		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("task %s: %w", t.Name, err))
 	}
 	if err != nil && start.Attach {
-		if _, st, ok := m.tasks.find(t.ID); ok && st.Message != "" {
+		if _, st, ok := m.tasks.Find(t.ID); ok && st.Message != "" {
 			err = errors.New(st.Message) // why it did not come to run
 		}
 		failed := connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("task %s: %w", t.Name, err))
@@ -273,7 +274,7 @@ func (a *nodeAPI) comingTask(ctx context.Context, id string, run int) (*member, 
 			if rerr == nil {
 				return m, t, nil
 			}
-			if _, st, ok := m.tasks.find(id); ok && st.State.Ended() {
+			if _, st, ok := m.tasks.Find(id); ok && st.State.Ended() {
 				failed := connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("task %s: %s", t.Name, cmp.Or(st.Message, st.State.String())))
 				failed.Meta().Set(ExitHeader, "125")
 				return nil, t, failed
@@ -282,7 +283,7 @@ func (a *nodeAPI) comingTask(ctx context.Context, id string, run int) (*member, 
 				limit = time.Now().Add(dataplane.WireTimeout)
 			}
 		}
-		if !sleep.For(ctx, readyInterval) || time.Now().After(limit) {
+		if !sleep.For(ctx, runner.ReadyInterval) || time.Now().After(limit) {
 			if err == nil {
 				err = connect.NewError(connect.CodeUnavailable, fmt.Errorf("task %s was not created within %s: see 'shoal ps -a'", t.Name, dataplane.WireTimeout))
 			}
@@ -314,12 +315,12 @@ func (a *nodeAPI) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsReq
 			return err
 		}
 	}
-	for wait := readyInterval; ; {
+	for wait := runner.ReadyInterval; ; {
 		made := true
 		for line, err := range m.cfg.Runtime.Logs(ctx, t.ID, o) {
 			if err == nil {
 				if line.Note == "" {
-					o.Since, wait = line.Time.Add(1), readyInterval
+					o.Since, wait = line.Time.Add(1), runner.ReadyInterval
 				}
 				err = stream.Send(&shoalv1.LogsResponse{Stderr: line.Stderr, AtMs: line.Time.UnixMilli(), AtNs: line.Time.UnixNano(), Line: line.Line, Note: line.Note})
 				if err != nil {
@@ -335,7 +336,7 @@ func (a *nodeAPI) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsReq
 			}
 		}
 		// A task that is about to be made has no output yet.
-		_, st, ok := m.tasks.find(t.ID)
+		_, st, ok := m.tasks.Find(t.ID)
 		if !r.Follow || !ok || st.State.Ended() || !o.Until.IsZero() && time.Now().After(o.Until) {
 			return stream.Send(&shoalv1.LogsResponse{Ended: true})
 		}
@@ -376,8 +377,8 @@ func (a *nodeAPI) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsR
 		})
 		return connect.NewResponse(resp), nil
 	}
-	for id, st := range m.tasks.statuses() {
-		t, _, ok := m.tasks.find(id)
+	for id, st := range m.tasks.Statuses() {
+		t, _, ok := m.tasks.Find(id)
 		if !ok || st.PID == 0 || len(req.Msg.Tasks) > 0 && !slices.Contains(req.Msg.Tasks, id) {
 			continue
 		}
@@ -407,8 +408,8 @@ func (a *nodeAPI) Tasks(ctx context.Context, _ *connect.Request[shoalv1.TasksReq
 		return nil, err
 	}
 	resp := &shoalv1.TasksResponse{}
-	for id, st := range m.tasks.statuses() {
-		if t, _, ok := m.tasks.find(id); ok {
+	for id, st := range m.tasks.Statuses() {
+		if t, _, ok := m.tasks.Find(id); ok {
 			t.Status = st
 			resp.Tasks = append(resp.Tasks, api.Task(t))
 		}
@@ -462,26 +463,13 @@ func (a *nodeAPI) Wait(ctx context.Context, req *connect.Request[shoalv1.WaitReq
 		return nil, err
 	}
 	for {
-		_, st, ok := m.tasks.find(req.Msg.Task)
+		_, st, ok := m.tasks.Find(req.Msg.Task)
 		if !ok || st.State.Ended() {
-			m.tasks.hear(req.Msg.Task)
+			m.tasks.MarkExitRead(req.Msg.Task)
 			return connect.NewResponse(&shoalv1.WaitResponse{Status: api.TaskStatus(st)}), nil
 		}
-		if err := m.tasks.changed(ctx, req.Msg.Task, st); err != nil {
+		if err := m.tasks.Changed(ctx, req.Msg.Task, st); err != nil {
 			return nil, err
-		}
-	}
-}
-
-// changed waits until a task's status is no longer the given one.
-func (m *tasks) changed(ctx context.Context, id string, was spec.TaskStatus) error {
-	for {
-		_, st, ok := m.find(id)
-		if !ok || st != was {
-			return nil
-		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return ctx.Err()
 		}
 	}
 }

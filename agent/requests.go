@@ -101,7 +101,7 @@ func (m *member) countRequests(service string, at time.Time) {
 
 // readRefused returns nil if this node has no namespace for the network.
 func (m *member) readRefused(network string) map[netip.Addr]uint64 {
-	n, ok := m.network(network)
+	n, ok := m.Network(network)
 	if !ok {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/runtime"
@@ -35,7 +36,7 @@ type sources struct{ *member }
 
 // Here implements dataplane.Sources.
 func (m sources) Here() dataplane.Here {
-	sandboxes, adopted := m.tasks.sandboxes()
+	sandboxes, adopted := m.tasks.Sandboxes()
 	if adopted && !m.said.Load() {
 		// The last task was adopted a moment ago and isn't published yet. A complete View
 		// without this node's own endpoints would remove their names and cut their connections.
@@ -83,10 +84,10 @@ func (m sources) Names(v *spec.View, nodes []spec.Node) {
 // Gone resets the connections of this node's tasks to removed virtual IPs, after the kernel has
 // removed them. Packets on these connections would otherwise get no answer.
 func (m sources) Gone(ctx context.Context, gone map[string][]netip.Addr) {
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, runner.DrainTimeout)
 	defer cancel()
 	_ = m.data.Applied(ctx)
-	sandboxes, _ := m.tasks.sandboxes()
+	sandboxes, _ := m.tasks.Sandboxes()
 	for _, sb := range sandboxes {
 		var addrs []netip.Addr
 		for _, a := range sb.Attachments {

@@ -32,7 +32,7 @@ func (a *nodeAPI) Kill(ctx context.Context, req *connect.Request[shoalv1.KillReq
 	if err != nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("kill task %s: %w", t.Name, err))
 	}
-	m.tasks.resumed(t.ID)
+	m.tasks.Resumed(t.ID)
 	return connect.NewResponse(&shoalv1.KillResponse{}), nil
 }
 
@@ -45,7 +45,7 @@ func (a *nodeAPI) Top(ctx context.Context, req *connect.Request[shoalv1.TopReque
 	if err != nil {
 		return nil, err
 	}
-	_, st, _ := m.tasks.find(t.ID)
+	_, st, _ := m.tasks.Find(t.ID)
 	fail := func(err error) (*connect.Response[shoalv1.TopResponse], error) {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("top of task %s: %w", t.Name, err))
 	}

@@ -56,8 +56,8 @@ func (a *nodeAPI) volumeUsers(ctx context.Context, name string, running bool) ([
 		return nil, err
 	}
 	ended := map[string]bool{}
-	for id, st := range m.tasks.statuses() {
-		if t, _, ok := m.tasks.find(id); ok && st.State.Ended() {
+	for id, st := range m.tasks.Statuses() {
+		if t, _, ok := m.tasks.Find(id); ok && st.State.Ended() {
 			ended[t.Name] = true
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"cmp"
@@ -20,36 +20,18 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/agent/internal/leaktest"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// TestMain looks for goroutines left behind.
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if code == 0 {
-		var err error
-		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-			if err = goleak.Find(); err == nil {
-				break
-			}
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "goroutines left behind:", err)
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // bench is a node's runners between a fake runtime and a fake rest of the agent,
 // which both write what happens into one trace, a line each.
 type bench struct {
-	*tasks
+	*Tasks
 	t      *testing.T
 	cancel context.CancelFunc
 
@@ -83,15 +65,15 @@ func newBench(t *testing.T, have ...runtime.Status) *bench {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &bench{t: t, cancel: cancel, said: map[string]string{}, have: map[string]*fakeTask{}, gates: map[string]chan struct{}{}, fails: map[string]error{}, hosts: map[string]bool{}}
 	log := slog.New(slog.DiscardHandler)
-	b.tasks = &tasks{rt: b, plumbing: b, instance: "shoal", search: func() []string { return nil }, log: log, runners: map[string]*runner{},
-		dns: dns.NewServer(dns.Config{Upstreams: func() []netip.AddrPort { return nil }, Log: log})}
-	b.begin(ctx)
+	b.Tasks = New(Config{Runtime: b, Instance: "shoal", Search: func() []string { return nil }, Log: log,
+		DNS: dns.NewServer(dns.Config{Upstreams: func() []netip.AddrPort { return nil }, Log: log})})
+	b.Begin(ctx, b)
 	for _, s := range have {
 		b.have[s.ID] = &fakeTask{Status: s}
 	}
 	t.Cleanup(func() {
 		cancel()
-		b.wait()
+		b.Wait()
 	})
 	return b
 }
@@ -172,14 +154,14 @@ func (b *bench) never(lines ...string) {
 	}
 }
 
-// ---- plumbing ----
+// ---- Node ----
 
-// publish notes what is new in what the runners say.
-func (b *bench) publish() {
+// Publish notes what is new in what the runners say.
+func (b *bench) Publish() {
 	b.saying.Lock() // or one that looked earlier would note the older state after the newer
 	defer b.saying.Unlock()
-	eps, sts := map[string][]string{}, b.statuses()
-	for _, e := range b.endpoints() {
+	eps, sts := map[string][]string{}, b.Statuses()
+	for _, e := range b.Endpoints() {
 		eps[e.Task] = append(eps[e.Task], e.Network+" "+e.State.String())
 	}
 	b.bmu.Lock()
@@ -213,30 +195,30 @@ func (b *bench) publish() {
 	b.said = now
 }
 
-func (b *bench) wired(ctx context.Context, t spec.Task) error { return b.do(ctx, "wired "+t.ID) }
+func (b *bench) Wired(ctx context.Context, t spec.Task) error { return b.do(ctx, "wired "+t.ID) }
 
-func (b *bench) served(spec.Task) bool { return b.others }
+func (b *bench) Served(spec.Task) bool { return b.others }
 
-func (b *bench) alone(spec.Task, spec.TaskStatus) (time.Duration, bool) {
+func (b *bench) Alone(spec.Task, spec.TaskStatus) (time.Duration, bool) {
 	return b.delay, b.deserted.Load()
 }
 
-func (b *bench) settled(ctx context.Context) error { return b.do(ctx, "settled") }
+func (b *bench) Settled(ctx context.Context) error { return b.do(ctx, "settled") }
 
-func (b *bench) settledFor(ctx context.Context, _ spec.Task) error { return b.settled(ctx) }
+func (b *bench) SettledFor(ctx context.Context, _ spec.Task) error { return b.Settled(ctx) }
 
-func (b *bench) blobs(_ context.Context, ids []string) (out []spec.Blob, err error) {
+func (b *bench) Blobs(_ context.Context, ids []string) (out []spec.Blob, err error) {
 	for _, id := range ids {
 		out = append(out, spec.Blob{ID: id, Data: []byte(id)})
 	}
 	return out, nil
 }
 
-func (b *bench) templateContext(t spec.Task) (spec.TemplateContext, error) {
+func (b *bench) TemplateContext(t spec.Task) (spec.TemplateContext, error) {
 	return spec.NewTemplateContext(spec.Service{ID: t.Service}, spec.Node{Name: "here"}, t), nil
 }
 
-func (b *bench) network(id string) (spec.Network, bool) {
+func (b *bench) Network(id string) (spec.Network, bool) {
 	if b.hosts[id] {
 		return spec.Network{ID: id, Driver: spec.DriverHost}, true
 	}
@@ -478,7 +460,7 @@ func found(t spec.Task, state runtime.State, code int) runtime.Status {
 	return st
 }
 
-func (b *bench) give(fresh bool, ts ...spec.Task) { b.assign("n1", ts, fresh) }
+func (b *bench) give(fresh bool, ts ...spec.Task) { b.Assign("n1", ts, fresh) }
 
 // up are the steps of a task until it runs.
 var up = []string{"t1: preparing", "create t1", "dns t1", "t1 endpoint: app starting", "wired t1", "settled", "t1: starting", "start t1", "t1 endpoint: app active", "settled", "t1: running"}
@@ -584,7 +566,7 @@ func TestStartOnRequest(t *testing.T) {
 		return n
 	}
 	elsewhere := func(t *spec.Task) { t.Attachments[0].Addrs = []netip.Addr{netip.MustParseAddr("10.0.0.9")} }
-	runOf := func(b *bench) int { return b.statuses()["t1"].Run }
+	runOf := func(b *bench) int { return b.Statuses()["t1"].Run }
 	t.Run("of one that was stopped", func(t *testing.T) {
 		b := newBench(t)
 		b.give(true, newTask("t1"))
@@ -594,7 +576,7 @@ func TestStartOnRequest(t *testing.T) {
 		b.forget()
 		b.give(true, second(elsewhere, func(t *spec.Task) { t.Name = "t2" }))
 		b.await("t1: running")
-		if got := b.endpoints(); runOf(b) != 1 || len(got) != 1 || got[0].Addrs[0].String() != "10.0.0.9" || got[0].TaskName != "t2" {
+		if got := b.Endpoints(); runOf(b) != 1 || len(got) != 1 || got[0].Addrs[0].String() != "10.0.0.9" || got[0].TaskName != "t2" {
 			t.Errorf("run %d with %+v", runOf(b), got)
 		}
 		// The same again is nothing new, and it is stopped as any other.
@@ -659,7 +641,7 @@ func TestStartOnRequest(t *testing.T) {
 				t.Fatalf("hosts file: %s", b.hostsFile("t1"))
 			}
 		}
-		if got := b.endpoints(); got[0].TaskName != "t2" || b.runners["t1"].asker.Load().Netns != "shoal-task-t1" {
+		if got := b.Endpoints(); got[0].TaskName != "t2" || b.runners["t1"].asker.Load().Netns != "shoal-task-t1" {
 			t.Errorf("%+v, asks from %s", got, b.runners["t1"].asker.Load().Netns)
 		}
 	})
@@ -712,13 +694,13 @@ func TestTaskUpAndDown(t *testing.T) {
 	task := newTask("t1", func(t *spec.Task) { t.Spec.StopSignal, t.Spec.StopGrace = "SIGINT", 3*time.Second })
 	b.give(true, task)
 	b.expect(up...)
-	if sb, _ := b.sandboxes(); len(sb) != 1 || sb[0].Netns != "shoal-task-t1" || sb[0].DNSPort != 53 || len(sb[0].Attachments) != 1 {
+	if sb, _ := b.Sandboxes(); len(sb) != 1 || sb[0].Netns != "shoal-task-t1" || sb[0].DNSPort != 53 || len(sb[0].Attachments) != 1 {
 		t.Errorf("sandboxes %+v", sb)
 	}
-	if st := b.statuses()["t1"]; st.PID != 4711 {
+	if st := b.Statuses()["t1"]; st.PID != 4711 {
 		t.Errorf("status %+v", st)
 	}
-	if _, st, ok := b.find("t1"); !ok || st.State != spec.TaskRunning {
+	if _, st, ok := b.Find("t1"); !ok || st.State != spec.TaskRunning {
 		t.Errorf("found %v, %v", st, ok)
 	}
 
@@ -726,17 +708,17 @@ func TestTaskUpAndDown(t *testing.T) {
 	b.give(true, unwantedTask(task))
 	b.expect("t1 endpoint: app draining", "t1: stopping draining", "settled", "t1: stopping", "stop t1 SIGINT 3s",
 		"t1 endpoint:", "t1: shutdown", "release t1", "t1: shutdown released")
-	if sb, _ := b.sandboxes(); len(sb) != 0 {
+	if sb, _ := b.Sandboxes(); len(sb) != 0 {
 		t.Errorf("sandboxes %+v", sb)
 	}
-	if st := b.statuses()["t1"]; st.PID != 0 || st.ExitCode != 143 {
+	if st := b.Statuses()["t1"]; st.PID != 0 || st.ExitCode != 143 {
 		t.Errorf("status %+v", st)
 	}
 	// Its output stays until the managers forget it.
 	b.forget()
 	b.give(true)
 	b.expect("remove t1", "t1 gone")
-	if _, _, ok := b.find("t1"); ok {
+	if _, _, ok := b.Find("t1"); ok {
 		t.Error("it is still there")
 	}
 }
@@ -757,7 +739,7 @@ func TestTaskOnTheHostNetwork(t *testing.T) {
 	b.hosts["host"] = true
 	b.give(true, newTask("t1", func(t *spec.Task) { t.Attachments = []spec.Attachment{{Network: "host"}} }))
 	b.expect("t1: preparing", "create t1", "wired t1", "settled", "t1: starting", "start t1", "settled", "t1: running")
-	if sb, _ := b.sandboxes(); len(sb) != 0 {
+	if sb, _ := b.Sandboxes(); len(sb) != 0 {
 		t.Errorf("sandboxes %+v", sb)
 	}
 }
@@ -780,7 +762,7 @@ func TestProgramExits(t *testing.T) {
 			b.forget()
 			b.exit("t1", k.code, k.err)
 			b.expect("t1 endpoint:", k.want, "release t1", k.want+" released")
-			if st := b.statuses()["t1"]; st.ExitCode != k.code || st.PID != 0 {
+			if st := b.Statuses()["t1"]; st.ExitCode != k.code || st.PID != 0 {
 				t.Errorf("status %+v", st)
 			}
 		})
@@ -809,8 +791,8 @@ func TestTaskCantStart(t *testing.T) {
 			want := append(slices.Clone(up[:i+1]), "t1: failed "+k.err)
 			want = append(append(want, k.want...), "release t1", "t1: failed "+k.err+" released")
 			b.expect(want...)
-			if sb, _ := b.sandboxes(); len(sb) != 0 || len(b.endpoints()) != 0 {
-				t.Errorf("left: %v %v", sb, b.endpoints())
+			if sb, _ := b.Sandboxes(); len(sb) != 0 || len(b.Endpoints()) != 0 {
+				t.Errorf("left: %v %v", sb, b.Endpoints())
 			}
 		})
 	}
@@ -880,7 +862,7 @@ func TestEndedTaskIsNotRunAgain(t *testing.T) {
 			b.give(true, newTask("t1", func(t *spec.Task) { t.Status = spec.TaskStatus{State: s, Message: "as it was", ExitCode: 7, At: 1} }))
 			b.await("t1: " + s.String() + " as it was released")
 			b.never("create t1", "start t1")
-			if st := b.statuses()["t1"]; st.ExitCode != 7 {
+			if st := b.Statuses()["t1"]; st.ExitCode != 7 {
 				t.Errorf("status %+v", st)
 			}
 		})
@@ -888,7 +870,7 @@ func TestEndedTaskIsNotRunAgain(t *testing.T) {
 	t.Run("released", func(t *testing.T) {
 		b := newBench(t)
 		b.give(true, newTask("t1", func(t *spec.Task) { t.Status = spec.TaskStatus{State: spec.TaskFailed, At: 1, Released: true} }))
-		if _, _, ok := b.find("t1"); ok {
+		if _, _, ok := b.Find("t1"); ok {
 			t.Error("a released task has a runner")
 		}
 	})
@@ -903,16 +885,16 @@ func TestAdopt(t *testing.T) {
 	task := newTask("t1")
 	adopt := func(t *testing.T, st runtime.Status, known ...spec.Task) *bench {
 		b := newBench(t, st)
-		if _, adopted := b.sandboxes(); adopted {
+		if _, adopted := b.Sandboxes(); adopted {
 			t.Error("adopted before adopt")
 		}
 		if err := b.adopt(context.Background(), known); err != nil {
 			t.Fatal(err)
 		}
-		if !b.hasAdopted() {
+		if !b.HasAdopted() {
 			t.Error("not adopted after adopt")
 		}
-		for deadline := time.Now().Add(20 * time.Second); !b.whole(); time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(20 * time.Second); !b.Whole(); time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatal("the tasks that were found never became whole")
 			}
@@ -922,7 +904,7 @@ func TestAdopt(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		b := adopt(t, found(task, runtime.Running, 0), task)
 		b.expect("dns t1", "t1 endpoint: app active", "t1: running")
-		if sb, _ := b.sandboxes(); len(sb) != 1 || sb[0].Netns != "shoal-task-t1" {
+		if sb, _ := b.Sandboxes(); len(sb) != 1 || sb[0].Netns != "shoal-task-t1" {
 			t.Errorf("sandboxes %+v", sb)
 		}
 	})
@@ -1022,7 +1004,7 @@ func TestDetach(t *testing.T) {
 	b.forget()
 	b.give(true, connected(2, 2))
 	b.expect("t1 endpoint: app active, db draining", "settled", "reset t1 [10.0.1.5]", "t1 endpoint: app active", "wired t1", "t1: running wired 2")
-	if sb, _ := b.sandboxes(); len(sb) != 1 || len(sb[0].Attachments) != 1 || sb[0].Attachments[0].Network != "app" {
+	if sb, _ := b.Sandboxes(); len(sb) != 1 || len(sb[0].Attachments) != 1 || sb[0].Attachments[0].Network != "app" {
 		t.Errorf("sandboxes %+v", sb)
 	}
 	hosts := func() string { return b.hostsFile("t1") }
@@ -1091,10 +1073,10 @@ func TestContextEndLeavesTasks(t *testing.T) {
 			b.give(true, newTask("t1"))
 			b.await(cmp.Or(step, "t1: running"))
 			b.cancel()
-			b.wait()
+			b.Wait()
 			b.never("stop t1 SIGTERM 10s", "release t1", "remove t1", "t1 endpoint: app draining")
 			b.give(true, newTask("t2")) // too late: no runner
-			if _, _, ok := b.find("t2"); ok {
+			if _, _, ok := b.Find("t2"); ok {
 				t.Error("a task is started after the end")
 			}
 		})
@@ -1107,7 +1089,7 @@ func TestContextEndLeavesTasks(t *testing.T) {
 		b.give(true, unwantedTask(newTask("t1")))
 		b.await("t1: stopping draining")
 		b.cancel()
-		b.wait()
+		b.Wait()
 		b.never("release t1", "remove t1")
 	})
 }
@@ -1130,7 +1112,7 @@ func TestHalt(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		b.halt(context.Background())
+		b.Tasks.Halt(context.Background())
 	}()
 	b.await("settled")
 	b.never("halt t1 SIGTERM 10s", "halt t2 SIGQUIT 10s")
@@ -1154,7 +1136,7 @@ func TestEndWhileItDrains(t *testing.T) {
 	begun := time.Now()
 	b.exit("t1", 0, "")
 	b.await("t1: shutdown released")
-	if d := time.Since(begun); d > drainTimeout/2 {
+	if d := time.Since(begun); d > DrainTimeout/2 {
 		t.Errorf("took %s", d)
 	}
 }
@@ -1177,18 +1159,18 @@ func TestStopAll(t *testing.T) {
 	b.give(true, newTask("t1"), newTask("t2"))
 	b.await("t1: running")
 	b.await("t2: running")
-	if err := b.stopAll(context.Background()); err != nil {
+	if err := b.StopAll(context.Background()); err != nil {
 		t.Error(err)
 	}
-	if len(b.have) != 0 || len(b.statuses()) != 0 {
-		t.Errorf("left: %v %v", b.have, b.statuses())
+	if len(b.have) != 0 || len(b.Statuses()) != 0 {
+		t.Errorf("left: %v %v", b.have, b.Statuses())
 	}
 	b.give(true, newTask("t3"))
 	b.await("t3: running")
 	b.gate("stop t3 SIGTERM 10s")
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
-	if err := b.stopAll(ctx); err == nil || !strings.Contains(err.Error(), "t3") {
+	if err := b.StopAll(ctx); err == nil || !strings.Contains(err.Error(), "t3") {
 		t.Errorf("a task that does not end: %v", err)
 	}
 }
@@ -1202,7 +1184,7 @@ func TestStopAllUnheard(t *testing.T) {
 	b.gate("settled")
 	ctx, cancel := context.WithTimeout(context.Background(), spec.DefaultStopGrace)
 	defer cancel()
-	if err := b.stopAll(ctx); err != nil {
+	if err := b.StopAll(ctx); err != nil {
 		t.Error(err)
 	}
 }
@@ -1217,7 +1199,7 @@ func TestEndpointsOfTasks(t *testing.T) {
 	b.await("start t1")
 	want := spec.Endpoint{Task: "t1", TaskName: "web.1.t1", Hostname: "web-1-t1", Service: "web", Slot: 1, Network: "app",
 		Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.5")}, Aliases: []string{"w"}, State: spec.EndpointStarting}
-	if got := b.endpoints(); len(got) != 1 || !got[0].Equal(want) {
+	if got := b.Endpoints(); len(got) != 1 || !got[0].Equal(want) {
 		t.Errorf("endpoints %+v\nwant %+v", got, want)
 	}
 }
@@ -1287,54 +1269,6 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// TestDeltas: what the managers say of an assignment is all of it, or what changed.
-func TestDeltas(t *testing.T) {
-	task := func(id string, version uint64) *shoalv1.Task {
-		return &shoalv1.Task{Id: id, Name: id, Version: version, Status: &shoalv1.TaskStatus{State: "running"}}
-	}
-	node := func(id, addr string) *shoalv1.NodeInfo { return &shoalv1.NodeInfo{Id: id, Name: id, Addr: addr} }
-	text := func(a *assignment) (s string) {
-		for _, t := range a.Tasks {
-			s += fmt.Sprintf("%s:%d ", t.ID, t.Version)
-		}
-		for _, n := range a.Nodes {
-			s += n.ID + "@" + n.Addr.String() + " "
-		}
-		return s
-	}
-	first := &shoalv1.AssignmentsResponse{Index: 7, Tasks: []*shoalv1.Task{task("a", 1), task("c", 2), task("d", 3)}, Nodes: []*shoalv1.NodeInfo{node("n", "10.0.0.1")}}
-	a, err := toAssignment(first, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := toAssignment(&shoalv1.AssignmentsResponse{Index: 9, Since: 7, Tasks: []*shoalv1.Task{task("b", 8), task("d", 9)}, Gone: []string{"c", "never"}}, a)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := text(b), "a:1 b:8 d:9 n@10.0.0.1 "; got != want || b.Index != 9 {
-		t.Errorf("index %d: %s, want 9: %s", b.Index, got, want)
-	}
-	if got, want := text(a), "a:1 c:2 d:3 n@10.0.0.1 "; got != want {
-		t.Errorf("the one before became %s, and was %s", got, want)
-	}
-	if &b.Nodes[0] != &a.Nodes[0] {
-		t.Error("nodes that did not change were copied")
-	}
-	// Gone and come again within one message.
-	c, err := toAssignment(&shoalv1.AssignmentsResponse{Index: 11, Since: 9, Nodes: []*shoalv1.NodeInfo{node("n", "10.0.0.2")}, Gone: []string{"n", "a"}}, b)
-	if err != nil || text(c) != "b:8 d:9 n@10.0.0.2 " {
-		t.Errorf("%v, %v", c, err)
-	}
-	if d, err := toAssignment(first, c); err != nil || text(d) != text(a) {
-		t.Errorf("a whole one after others: %v, %v", d, err)
-	}
-	for _, before := range []*assignment{nil, a} {
-		if _, err := toAssignment(&shoalv1.AssignmentsResponse{Index: 12, Since: 11}, before); err == nil || !strings.Contains(err.Error(), "since index 11") {
-			t.Errorf("what builds on an index that was never told: %v", err)
-		}
-	}
-}
-
 func TestHostname(t *testing.T) {
 	for in, want := range map[string]string{
 		"c1":                 "c1",
@@ -1383,4 +1317,4 @@ func TestFilledInAnew(t *testing.T) {
 	next.await(`prepare t1 ["x"]`)
 }
 
-func (b *bench) publishStatus() { b.publish() }
+func (b *bench) PublishStatus() { b.Publish() }

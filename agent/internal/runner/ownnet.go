@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"context"
@@ -20,7 +20,7 @@ var serials atomic.Uint64
 func (r *runner) handover(t spec.Task, running bool) spec.Handover {
 	h, owns := spec.Handover{Serial: serials.Add(1), Started: running}, false
 	if running {
-		h.Wired, owns = r.owners.Get(r.id, joined(t.Attachments))
+		h.Wired, owns = r.cfg.Owners.Get(r.id, joined(t.Attachments))
 	}
 	if !owns && !t.Spec.NetAdmin() {
 		return spec.Handover{}
@@ -51,8 +51,8 @@ func (r *runner) noteWired(version uint64, owns bool) {
 	h.Started, h.Wired = true, max(h.Wired, version)
 	version = h.Wired
 	r.mu.Unlock()
-	r.plumbing.publish()
-	if err := r.owners.Set(r.id, version); err != nil {
+	r.node.Publish()
+	if err := r.cfg.Owners.Set(r.id, version); err != nil {
 		r.log.Warn("can't note that a task owns its network; the next agent may undo the task's changes", "task", r.name(), "error", err)
 	}
 }
@@ -66,9 +66,9 @@ func (r *runner) yield(ctx context.Context) error {
 		r.mu.Unlock()
 		if !adopting {
 			r.noteWired(wired, true)
-			return r.plumbing.wired(ctx, t)
+			return r.node.Wired(ctx, t)
 		}
-		if !sleep.For(ctx, readyInterval) {
+		if !sleep.For(ctx, ReadyInterval) {
 			return ctx.Err()
 		}
 	}
@@ -90,7 +90,7 @@ func (r *runner) forwarding(t spec.Task) bool {
 	r.mu.Lock()
 	netns := r.ns
 	r.mu.Unlock()
-	return r.examiner != nil && t.Spec.NetAdmin() && r.examiner.Forwards(netns)
+	return r.cfg.Examiner != nil && t.Spec.NetAdmin() && r.cfg.Examiner.Forwards(netns)
 }
 
 // withoutIPv6 returns attachments without the IPv6 addresses of the devices on which the task's sysctls
@@ -112,7 +112,7 @@ func withoutIPv6(t spec.TaskSpec, as []spec.Attachment) []spec.Attachment {
 func (r *runner) needsIPv6(t spec.Task) error {
 	for i, a := range withoutIPv6(t.Spec, t.Attachments) {
 		if len(a.Addrs) == 0 && len(t.Attachments[i].Addrs) > 0 {
-			n, _ := r.plumbing.network(a.Network)
+			n, _ := r.node.Network(a.Network)
 			return fmt.Errorf("network %s has only IPv6, which the task's sysctl disable_ipv6 switches off: remove the sysctl, or use a network with IPv4", n.Name)
 		}
 	}

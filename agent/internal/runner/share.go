@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"context"
@@ -62,7 +62,7 @@ func (r *runner) share(t *runtime.Task) {
 	other, ns := r.task, r.ns
 	r.mu.Unlock()
 	t.Netns, t.Join = "", ns
-	t.Hostname, t.ResolvConf, t.Hosts = hostname(other), resolvConf(other.Spec, r.search()), hosts(other, r.hostAddr)
+	t.Hostname, t.ResolvConf, t.Hosts = hostname(other), resolvConf(other.Spec, r.cfg.Search()), hosts(other, r.cfg.HostAddr)
 }
 
 // sharers are the tasks that share r's network.

@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"context"
@@ -20,14 +20,14 @@ const backendInterval = 100 * time.Millisecond
 type backendState struct {
 	wake chan struct{} // size 1: it may have become a backend
 
-	listens, listened bool // guarded by tasks.mu
+	listens, listened bool // guarded by Tasks.mu
 
 	looking sync.Mutex
 	ports   held // guarded by looking
 }
 
 // heedBackend takes up what the managers say of an attached container, and reports whether its
-// endpoints change. tasks.mu is held.
+// endpoints change. Tasks.mu is held.
 func (r *runner) heedBackend(t spec.Task) bool {
 	if !t.Spec.Owner.Foreign() {
 		return false
@@ -43,7 +43,7 @@ func (r *runner) heedBackend(t spec.Task) bool {
 }
 
 // backendEndpoint returns the state of a backend's endpoints, and the reason unless they are
-// active. tasks.mu is held.
+// active. Tasks.mu is held.
 func (r *runner) backendEndpoint() (state spec.EndpointState, why string) {
 	switch {
 	case r.task.Unready != "" && r.backend.listened:

@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 func TestNewLoginReachesReplica(t *testing.T) {
 	task := spec.Task{ID: "t", Service: "web", Spec: spec.TaskSpec{Container: spec.Container{Image: "web:1", RegistryAuth: "old"}}}
 	asked := task.Spec.Clone()
-	r := &runner{tasks: &tasks{}, task: task, asked: &asked}
+	r := &runner{Tasks: &Tasks{}, task: task, asked: &asked}
 	task.Spec.RegistryAuth, task.Spec.Pull = "new", spec.PullAlways
 	r.heed(task)
 	if r.asked.RegistryAuth != "new" || r.asked.Pull != spec.PullAlways || r.task.Spec.RegistryAuth != "new" {

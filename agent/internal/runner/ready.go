@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"cmp"
@@ -28,7 +28,7 @@ const (
 
 const notListening = spec.NotListening
 
-// fitness is what is known of a program that runs. It is guarded by tasks.mu.
+// fitness is what is known of a program that runs. It is guarded by Tasks.mu.
 type fitness struct {
 	quiet bool   // nothing of it has been open to be reached yet, as far as this agent knows
 	idle  bool   // and it has had its time: it runs all the same
@@ -175,7 +175,7 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 	r.state(state, why)
 }
 
-// looks tells whether anybody looks where the program listens. tasks.mu is held.
+// looks tells whether anybody looks where the program listens. Tasks.mu is held.
 func (r *runner) looks() bool { return r.task.Service != "" && r.sandbox != nil }
 
 // lookAfter follows the fitness of a program that runs until ctx ends.
@@ -218,7 +218,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 	ports := held{all: open}
 	var opens opening
 	soon := readyFirst
-	others := !in && r.plumbing.served(t)
+	others := !in && r.node.Served(t)
 	for {
 		if r.isPaused() { // which is no time that it had
 			if !sleep.For(ctx, doubtInterval) {
@@ -235,7 +235,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		idle := now.Sub(run) >= readyTimeout
 		maybe := ports.look(up.Maybe, now) || idle && !heard && up.Serves == 0 && r.forwarding(t)
 		// All tasks look at the same moment, so that an idle agent wakes up once.
-		every := cmp.Or(r.poll, listenInterval)
+		every := cmp.Or(r.cfg.Poll, listenInterval)
 		wait := every - now.Sub(r.began)%every
 		serves := err == nil && up.Serves > 0
 		if !serves {
@@ -243,7 +243,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		}
 		switch {
 		case serves && !in && others && !opens.done(up.Serves, now):
-			wait = readyInterval
+			wait = ReadyInterval
 		case serves, err != nil && !open && idle:
 			// Where that can't be known, time must do.
 			open, heard, deaf, in = true, true, time.Time{}, true
@@ -255,7 +255,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 			r.judge(func(f *fitness) { f.quiet, f.idle, f.deaf = false, false, "" })
 		case !open:
 			// Most listen within milliseconds of their start.
-			wait, soon = soon, min(2*soon, readyInterval)
+			wait, soon = soon, min(2*soon, ReadyInterval)
 			if idle {
 				wait = doubtInterval
 				r.judge(func(f *fitness) { f.idle = true })
@@ -267,7 +267,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 			deaf, wait = now, doubtInterval
 		default:
 			if wait = doubtInterval; now.Sub(deaf) >= deafAfter {
-				in, others = false, r.plumbing.served(t)
+				in, others = false, r.node.Served(t)
 				r.judge(func(f *fitness) { f.deaf = notListening })
 			}
 		}
@@ -448,4 +448,12 @@ func (f *firstBytes) String() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return strings.Join(strings.Fields(strings.ToValidUTF8(string(f.b), "")), " ")
+}
+
+// healthCommand is what a health check runs.
+func healthCommand(h spec.HealthCheck) []string {
+	if len(h.Exec) > 0 {
+		return h.Exec
+	}
+	return []string{"/bin/sh", "-c", h.Command}
 }

@@ -1,4 +1,6 @@
-package agent
+// Package runner moves the tasks of a node through their lives. [Tasks] has one runner for each task, and
+// that runner alone decides what the node says of the task, in gossip and to the managers.
+package runner
 
 import (
 	"cmp"
@@ -20,7 +22,9 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -30,7 +34,7 @@ import (
 const dnsPort = 53 // RFC 1035 section 4.2
 
 // Bounds of the steps of a task's life. Each is a bound on waiting for others,
-// after which the task goes on without them. takeTimeout and drainTimeout are long:
+// after which the task goes on without them. takeTimeout and DrainTimeout are long:
 // to go on before a node's balancer follows is to lose what that node's clients
 // send. A node that is declared dead, 2 to 3 s after its last sign of life, and 12 s
 // if only its agent is dead, is waited for no more; so what is waited for are nodes
@@ -40,59 +44,68 @@ const (
 	routeTimeout = 300 * time.Millisecond // for the other nodes' routes to it: none sends it traffic before it has one, see hold
 	takeTimeout  = 15 * time.Second       // for every node's balancer to choose it, before it is said to run
 	leftTimeout  = 2 * time.Second        // the same, once the node has left the cluster and nobody answers it
-	drainTimeout = 30 * time.Second       // for every node's balancer to stop choosing it, before it is stopped
+	DrainTimeout = 30 * time.Second       // for every node's balancer to stop choosing it, before it is stopped
 	// inFlight is for what a balancer has sent to a replica before it let go of it, and
 	// the replica has yet to accept: packets on the way, or in a busy kernel's queues.
 	inFlight      = 100 * time.Millisecond
 	readyTimeout  = 3 * time.Second       // for its program to listen
 	readyFirst    = 2 * time.Millisecond  // between the first two looks at it; doubled from look to look
-	readyInterval = 15 * time.Millisecond // and at most
+	ReadyInterval = 15 * time.Millisecond // and at most
 )
 
-// plumbing is what a runner needs of the rest of the agent.
-type plumbing interface {
-	// publish makes what the runners now say known: to gossip at once, to the
+// Node is what a runner needs of the rest of the agent.
+type Node interface {
+	// Publish makes what the runners now say known: to gossip at once, to the
 	// View soon. It does not wait.
-	publish()
-	// publishStatus is publish for a change that concerns only the managers.
-	publishStatus()
-	// wired waits until the task's interfaces and routes are as wanted.
-	wired(ctx context.Context, t spec.Task) error
-	// blobs are secrets and configs by their IDs, in that order.
-	blobs(ctx context.Context, ids []string) ([]spec.Blob, error)
-	// templateContext is what the templates of a task see.
-	templateContext(t spec.Task) (spec.TemplateContext, error)
-	// network is what the managers said of a network.
-	network(id string) (spec.Network, bool)
-	// alone tells that no manager has answered for a while, none knows of this end of a
+	Publish()
+	// PublishStatus is publish for a change that concerns only the managers.
+	PublishStatus()
+	// Wired waits until the task's interfaces and routes are as wanted.
+	Wired(ctx context.Context, t spec.Task) error
+	// Blobs are secrets and configs by their IDs, in that order.
+	Blobs(ctx context.Context, ids []string) ([]spec.Blob, error)
+	// TemplateContext is what the templates of a task see.
+	TemplateContext(t spec.Task) (spec.TemplateContext, error)
+	// Network is what the managers said of a network.
+	Network(id string) (spec.Network, bool)
+	// Alone tells that no manager has answered for a while, none knows of this end of a
 	// task, and its service would have it replaced; and how long after that end.
-	alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool)
-	// served tells whether another replica of a task's service takes connections.
-	served(t spec.Task) bool
-	// settled waits until this node and every live one has applied what was
+	Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool)
+	// Served tells whether another replica of a task's service takes connections.
+	Served(t spec.Task) bool
+	// Settled waits until this node and every live one has applied what was
 	// published before the call.
-	settled(ctx context.Context) error
-	// settledFor is settled for the nodes that have a network of the task.
-	settledFor(ctx context.Context, t spec.Task) error
+	Settled(ctx context.Context) error
+	// SettledFor is settled for the nodes that have a network of the task.
+	SettledFor(ctx context.Context, t spec.Task) error
 }
 
-// tasks owns the runners of this node, one per task.
-type tasks struct {
-	rt       runtime.Runtime
-	dns      *dns.Server
-	instance string
-	hostAddr netip.Addr // of this node, for host.shoal.internal
-	search   func() []string
-	log      *slog.Logger
-	plumbing plumbing
-	count    func(spec.Task, time.Time) // reads a task's counters before its namespace is removed; may be nil
-	poll     time.Duration              // see Config.Poll
-	owners   ownnet.Records
-	examiner trace.Examiner // may be nil
+// Config is what the tasks of a node run with.
+type Config struct {
+	Runtime  runtime.Runtime
+	DNS      *dns.Server
+	Instance string          // prefix of the names of namespaces
+	HostAddr netip.Addr      // of this node, for host.shoal.internal
+	Search   func() []string // returns the node's search domains
+	// Count reads a task's counters before its namespace is removed. It may be nil.
+	Count    func(spec.Task, time.Time)
+	Poll     time.Duration // between checks that programs still listen; 0: a second
+	Owners   ownnet.Records
+	Examiner trace.Examiner // may be nil
 
-	docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
-	dockerSocket string       // of the agent; empty: it has none
-	dockerGroup  string       // that may use such sockets, too
+	Docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
+	DockerSocket string       // of the agent; empty: it has none
+	DockerGroup  string       // that may use such sockets, too
+
+	Log *slog.Logger
+}
+
+// Tasks owns the runners of this node, one per task.
+type Tasks struct {
+	cfg  Config
+	node Node
+	log  *slog.Logger
+	rt   runtime.Runtime
 
 	began   time.Time
 	ctx     context.Context    // of the tasks' name servers
@@ -105,12 +118,12 @@ type tasks struct {
 	runners  map[string]*runner
 	adopted  bool
 	assigned bool // by the managers, since this agent started
-	left     bool // the node is out of the cluster: see stopAll
+	left     bool // the node is out of the cluster: see StopAll
 }
 
-// runner moves one task through its life. Its fields are guarded by tasks.mu.
+// runner moves one task through its life. Its fields are guarded by Tasks.mu.
 type runner struct {
-	*tasks
+	*Tasks
 	id   string
 	wake chan struct{} // size 1: task, or the program's state, changed
 
@@ -146,7 +159,7 @@ type hostsLine struct {
 }
 
 // attachments are the networks that the task is to be wired to: those it is on,
-// and those it is leaving that still drain. tasks.mu is held.
+// and those it is leaving that still drain. Tasks.mu is held.
 func (r *runner) attachments() []spec.Attachment {
 	if !slices.ContainsFunc(r.task.Attachments, func(a spec.Attachment) bool { return len(a.Addrs) == 0 || a.Leaving != 0 }) {
 		return withoutIPv6(r.task.Spec, r.task.Attachments) // which are replaced, never changed
@@ -178,7 +191,7 @@ func encodeTask(t spec.Task, asked *spec.TaskSpec) []byte {
 // before the first assign. Of known tasks what the managers last wanted of them
 // counts: what the runtime kept is of their start. But what they are known to have
 // wanted of an earlier run does not, as the cache may be older than the start.
-func (m *tasks) adopt(ctx context.Context, known []spec.Task) error {
+func (m *Tasks) adopt(ctx context.Context, known []spec.Task) error {
 	have, err := m.rt.List(ctx)
 	if err != nil {
 		return fmt.Errorf("find running tasks: %w", err)
@@ -187,7 +200,7 @@ func (m *tasks) adopt(ctx context.Context, known []spec.Task) error {
 	for _, st := range have {
 		ids = append(ids, st.ID)
 	}
-	if err := m.owners.Keep(ids); err != nil {
+	if err := m.cfg.Owners.Keep(ids); err != nil {
 		m.log.Warn("can't remove the records of tasks that are gone", "error", err)
 	}
 	for _, st := range have {
@@ -214,10 +227,10 @@ func (m *tasks) adopt(ctx context.Context, known []spec.Task) error {
 	return nil
 }
 
-// assign brings the runners in line with an assignment: new tasks get a runner,
+// Assign brings the runners in line with an assignment: new tasks get a runner,
 // known ones their new desired state. Only a fresh assignment, one that comes
 // from the managers now, may end what it does not name, or an earlier run of it does.
-func (m *tasks) assign(self string, assigned []spec.Task, fresh bool) {
+func (m *Tasks) Assign(self string, assigned []spec.Task, fresh bool) {
 	named := map[string]bool{}
 	rewired := false
 	for _, t := range assigned {
@@ -236,7 +249,7 @@ func (m *tasks) assign(self string, assigned []spec.Task, fresh bool) {
 		}
 	}
 	if rewired {
-		m.plumbing.publish()
+		m.node.Publish()
 	}
 	if !fresh {
 		return
@@ -253,7 +266,7 @@ func (m *tasks) assign(self string, assigned []spec.Task, fresh bool) {
 }
 
 // heed takes up what the managers want of the task, and tells whether its networks or its
-// name are others. tasks.mu is held.
+// name are others. Tasks.mu is held.
 func (r *runner) heed(t spec.Task) bool {
 	r.task.Desired, r.task.Status, r.task.Stopping = t.Desired, t.Status, t.Stopping
 	if r.next = nil; t.Run > r.task.Run {
@@ -285,40 +298,45 @@ func (r *runner) heed(t spec.Task) bool {
 	return changed
 }
 
-func (m *tasks) start(t spec.Task, asked *spec.TaskSpec, found *runtime.Status) {
+func (m *Tasks) start(t spec.Task, asked *spec.TaskSpec, found *runtime.Status) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.runners[t.ID] != nil || m.work.Err() != nil {
 		return
 	}
-	r := &runner{tasks: m, id: t.ID, wake: make(chan struct{}, 1), task: t, asked: asked, adopting: found != nil}
+	r := &runner{Tasks: m, id: t.ID, wake: make(chan struct{}, 1), task: t, asked: asked, adopting: found != nil}
 	r.status.Run = t.Run
 	r.backend.wake = make(chan struct{}, 1)
 	m.runners[t.ID] = r
 	m.busy.Go(func() { r.run(m.work, found) })
 }
 
-// begin makes the contexts of what the tasks need, which end with ctx.
-func (m *tasks) begin(ctx context.Context) {
-	m.ctx, m.began = ctx, time.Now()
+// New returns a node's tasks. Call Begin before any other method.
+func New(cfg Config) *Tasks {
+	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}}
+}
+
+// Begin connects the tasks to their node. Their runners and name servers end with ctx.
+func (m *Tasks) Begin(ctx context.Context, node Node) {
+	m.node, m.ctx, m.began = node, ctx, time.Now()
 	m.work, m.endWork = context.WithCancel(ctx)
 }
 
 // freeze ends the runners, and leaves the tasks as they are.
-func (m *tasks) freeze() {
+func (m *Tasks) freeze() {
 	m.endWork()
 	m.busy.Wait()
 }
 
-// wait returns when nothing of the tasks is at work here any more, after the end of their
+// Wait returns when nothing of the tasks is at work here any more, after the end of their
 // context.
-func (m *tasks) wait() {
+func (m *Tasks) Wait() {
 	m.freeze()
 	m.wg.Wait()
 }
 
 // event passes the program's change of state on to its runner.
-func (m *tasks) event(id string) {
+func (m *Tasks) event(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.runners[id]; r != nil {
@@ -326,10 +344,10 @@ func (m *tasks) event(id string) {
 	}
 }
 
-// stopAll asks every task to stop and waits until they have, for leave. The managers
+// StopAll asks every task to stop and waits until they have, for leave. The managers
 // have let the node go by then, so the others have dropped its endpoints, and no
 // longer hear what it says, nor answer.
-func (m *tasks) stopAll(ctx context.Context) error {
+func (m *Tasks) StopAll(ctx context.Context) error {
 	for {
 		m.mu.Lock()
 		m.left = true
@@ -350,16 +368,15 @@ func (m *tasks) stopAll(ctx context.Context) error {
 	}
 }
 
-// hasAdopted tells that every task of an earlier agent has a runner.
-func (m *tasks) hasAdopted() bool {
+// HasAdopted tells that every task of an earlier agent has a runner.
+func (m *Tasks) HasAdopted() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.adopted
 }
 
-// sandboxes, endpoints and statuses are what the runners now say; of sandboxes,
-// whole tells that none of an earlier agent is missing.
-func (m *tasks) sandboxes() (out []spec.Sandbox, whole bool) {
+// Sandboxes returns the namespaces of the tasks. whole is true if none of an earlier agent is missing.
+func (m *Tasks) Sandboxes() (out []spec.Sandbox, whole bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out = slices.Grow(out, len(m.runners))
@@ -373,17 +390,17 @@ func (m *tasks) sandboxes() (out []spec.Sandbox, whole bool) {
 	return out, m.isWhole()
 }
 
-// whole tells that every task of an earlier agent has said what it is: to
+// Whole tells that every task of an earlier agent has said what it is: to
 // announce some of them would withdraw the others.
-func (m *tasks) whole() bool {
+func (m *Tasks) Whole() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.isWhole()
 }
 
-// told tells that the managers have said what is to run here, and that each of it, and
+// Known reports whether the managers have said what is to run here, and that each of it, and
 // what an earlier agent left, has said how it is.
-func (m *tasks) told() bool {
+func (m *Tasks) Known() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.runners {
@@ -394,8 +411,8 @@ func (m *tasks) told() bool {
 	return m.adopted && m.assigned
 }
 
-// isWhole is whole with tasks.mu held.
-func (m *tasks) isWhole() bool {
+// isWhole is whole with Tasks.mu held.
+func (m *Tasks) isWhole() bool {
 	for _, r := range m.runners {
 		if r.adopting {
 			return false
@@ -404,7 +421,8 @@ func (m *tasks) isWhole() bool {
 	return m.adopted
 }
 
-func (m *tasks) endpoints() []spec.Endpoint {
+// Endpoints returns the endpoints that the tasks announce, sorted.
+func (m *Tasks) Endpoints() []spec.Endpoint {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := slices.Grow([]spec.Endpoint(nil), len(m.runners))
@@ -430,7 +448,8 @@ func (m *tasks) endpoints() []spec.Endpoint {
 	return out
 }
 
-func (m *tasks) statuses() map[string]spec.TaskStatus {
+// Statuses returns the status of each task, by ID.
+func (m *Tasks) Statuses() map[string]spec.TaskStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make(map[string]spec.TaskStatus, len(m.runners))
@@ -440,8 +459,8 @@ func (m *tasks) statuses() map[string]spec.TaskStatus {
 	return out
 }
 
-// find returns the task of a runner, by ID.
-func (m *tasks) find(id string) (spec.Task, spec.TaskStatus, bool) {
+// Find returns the task of a runner, by ID.
+func (m *Tasks) Find(id string) (spec.Task, spec.TaskStatus, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.runners[id]
@@ -470,7 +489,7 @@ func (r *runner) set(fn func()) {
 	r.mu.Lock()
 	fn()
 	r.mu.Unlock()
-	r.plumbing.publish()
+	r.node.Publish()
 }
 
 // state records how far the task is.
@@ -478,7 +497,7 @@ func (r *runner) state(s spec.TaskState, msg string) {
 	r.mu.Lock()
 	r.status.State, r.status.Message, r.status.At = s, msg, time.Now().UnixMilli()
 	r.mu.Unlock()
-	r.plumbing.publishStatus()
+	r.node.PublishStatus()
 	r.log.Info("task", "task", r.name(), "state", s, "message", msg)
 	r.wakeSharers()
 }
@@ -548,7 +567,7 @@ func (r *runner) run(ctx context.Context, found *runtime.Status) {
 	r.mu.Lock()
 	delete(r.runners, r.id)
 	r.mu.Unlock()
-	r.plumbing.publish()
+	r.node.Publish()
 }
 
 // errAgain is the end of a program that is to be started again in its place.
@@ -586,7 +605,7 @@ func (r *runner) rest(ctx context.Context) bool {
 			return false
 		case <-r.wake:
 		case <-look:
-			delay, ok := r.plumbing.alone(task, end)
+			delay, ok := r.node.Alone(task, end)
 			if r.unwanted() != "" || !ok {
 				continue
 			}
@@ -745,8 +764,8 @@ func (r *runner) linger(ctx context.Context) {
 	}
 }
 
-// hear notes that who ran a task in the foreground knows of its end.
-func (m *tasks) hear(id string) {
+// MarkExitRead notes that who ran a task in the foreground knows of its end.
+func (m *Tasks) MarkExitRead(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.runners[id]; r != nil {
@@ -808,7 +827,7 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		r.mu.Unlock()
 	}
 	if found == nil && t.Service != "" && t.Spec.HasTemplates() {
-		c, err := r.plumbing.templateContext(t)
+		c, err := r.node.TemplateContext(t)
 		if err != nil {
 			return err
 		}
@@ -845,12 +864,12 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		r.mu.Lock()
 		asked := r.asked
 		r.mu.Unlock()
-		rt.ResolvConf, rt.Hosts, rt.Data = resolvConf(t.Spec, r.search()), hosts(t, r.hostAddr), encodeTask(t, asked)
+		rt.ResolvConf, rt.Hosts, rt.Data = resolvConf(t.Spec, r.cfg.Search()), hosts(t, r.cfg.HostAddr), encodeTask(t, asked)
 		if other != nil {
 			other.share(&rt)
 		}
-		if t.Spec.Image != "" && r.docker != nil {
-			rt.Docker = dockerSources(t.Spec.Mounts, r.dockerSocket, usualDocker)
+		if t.Spec.Image != "" && r.cfg.Docker != nil {
+			rt.Docker = dockerSources(t.Spec.Mounts, r.cfg.DockerSocket, usualDocker)
 		}
 		made, err := r.rt.Create(ctx, rt)
 		if err != nil {
@@ -893,7 +912,7 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		return err
 	}
 	if !running {
-		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.plumbing.wired(ctx, t) })
+		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.node.Wired(ctx, t) })
 		if err != nil && r.unwanted() == "" {
 			return err
 		}
@@ -929,11 +948,11 @@ func (r *runner) told(ctx context.Context) error {
 	r.mu.Lock()
 	t := r.task
 	r.mu.Unlock()
-	return r.plumbing.settledFor(ctx, t)
+	return r.node.SettledFor(ctx, t)
 }
 
-// errNotGiven is that managers will not give a node a secret or config.
-var errNotGiven = errors.New("not assigned to this node")
+// ErrNotGiven means that the managers refuse to give this node a secret or config.
+var ErrNotGiven = errors.New("not assigned to this node")
 
 // files are the contents of a task's secrets and configs. It waits for a manager to
 // answer, as long as the task is wanted.
@@ -947,15 +966,15 @@ func (r *runner) files(ctx context.Context, t spec.Task) ([][]byte, error) {
 	}
 	said := false
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		blobs, err := r.plumbing.blobs(ctx, ids)
+		blobs, err := r.node.Blobs(ctx, ids)
 		if err == nil {
-			c, err := r.plumbing.templateContext(t)
+			c, err := r.node.TemplateContext(t)
 			if err != nil && slices.ContainsFunc(blobs, func(b spec.Blob) bool { return b.Templating != "" }) {
 				return nil, err
 			}
 			return t.Spec.Files(blobs, c)
 		}
-		if errors.Is(err, errNotGiven) {
+		if errors.Is(err, ErrNotGiven) {
 			return nil, err
 		}
 		if !said && wait > 500*time.Millisecond {
@@ -1147,8 +1166,8 @@ func (r *runner) detach(ctx context.Context) bool {
 	if done {
 		return true
 	}
-	r.plumbing.publish()
-	err := r.whileWanted(ctx, drainTimeout, r.plumbing.settled)
+	r.node.Publish()
+	err := r.whileWanted(ctx, DrainTimeout, r.node.Settled)
 	if ctx.Err() != nil || r.unwanted() != "" {
 		return false
 	}
@@ -1200,7 +1219,7 @@ func (r *runner) rewire(ctx context.Context) bool {
 		for _, h := range t.Spec.ExtraHosts {
 			if name, addr, err := spec.ParseExtraHost(h); err == nil && name == hostname(t) {
 				if !addr.IsValid() {
-					addr = r.hostAddr
+					addr = r.cfg.HostAddr
 				}
 				on = append(on, addr)
 			}
@@ -1218,8 +1237,8 @@ func (r *runner) rewire(ctx context.Context) bool {
 		}
 		r.lookAtBackend(ctx)
 		// Before settled asks who has it: assign, which publishes too, may come later.
-		r.plumbing.publish()
-		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.plumbing.wired(ctx, t) })
+		r.node.Publish()
+		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.node.Wired(ctx, t) })
 		if err == nil && joins {
 			r.noteWired(target, false)
 			// Whoever connected it expects it to be found.
@@ -1246,14 +1265,14 @@ func (r *runner) netns(t spec.Task) string {
 		return "" // it has another's: see share
 	}
 	for _, a := range t.Attachments {
-		if n, ok := r.plumbing.network(a.Network); ok && n.Driver == spec.DriverHost {
+		if n, ok := r.node.Network(a.Network); ok && n.Driver == spec.DriverHost {
 			return ""
 		}
 	}
-	return spec.TaskNetns(r.instance, t)
+	return spec.TaskNetns(r.cfg.Instance, t)
 }
 
-// serves tells whether it is a replica that the balancers choose. tasks.mu is held.
+// serves tells whether it is a replica that the balancers choose. Tasks.mu is held.
 func (r *runner) serves() bool {
 	return r.task.Service != "" && r.endpoint != nil && *r.endpoint == spec.EndpointActive
 }
@@ -1267,12 +1286,12 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error 
 	r.announce(spec.EndpointDraining)
 	r.state(spec.TaskStopping, "draining")
 	r.mu.Lock()
-	bound := drainTimeout
+	bound := DrainTimeout
 	if r.left {
 		bound = leftTimeout
 	}
 	r.mu.Unlock()
-	err := r.whileRuns(ctx, bound, r.plumbing.settled)
+	err := r.whileRuns(ctx, bound, r.node.Settled)
 	if err == nil && served {
 		_ = r.whileRuns(ctx, 2*inFlight, func(ctx context.Context) error {
 			sleep.For(ctx, inFlight)
@@ -1337,8 +1356,8 @@ func (r *runner) release(ctx context.Context) {
 // takeDown takes the task off the network and removes its sandbox.
 func (r *runner) takeDown(ctx context.Context) {
 	r.set(func() { r.sandbox, r.endpoint = nil, nil })
-	if t, _, ok := r.find(r.id); ok && r.count != nil {
-		r.count(t, time.Now())
+	if t, _, ok := r.Find(r.id); ok && r.cfg.Count != nil {
+		r.cfg.Count(t, time.Now())
 	}
 	for _, stop := range []func(){r.stopDNS, r.stopDocker} {
 		if stop != nil {
@@ -1348,7 +1367,7 @@ func (r *runner) takeDown(ctx context.Context) {
 	if !r.insist(ctx, "the task's sandbox can't be removed; trying again", r.rt.Release) {
 		return
 	}
-	if err := r.owners.Forget(r.id); err != nil {
+	if err := r.cfg.Owners.Forget(r.id); err != nil {
 		r.log.Warn("can't remove a task's record", "task", r.name(), "error", err)
 	}
 }
@@ -1386,17 +1405,17 @@ func (r *runner) serveDNS(ctx context.Context) error {
 	r.stopDNS = cancel
 	r.wg.Go(func() {
 		defer cancel()
-		if err := r.dns.Serve(dctx, r.asker.Load, pc, ln); err != nil && dctx.Err() == nil && !errors.Is(err, net.ErrClosed) {
+		if err := r.cfg.DNS.Serve(dctx, r.asker.Load, pc, ln); err != nil && dctx.Err() == nil && !errors.Is(err, net.ErrClosed) {
 			r.log.Error("a task's name server stopped", "task", r.name(), "error", err)
 		}
 	})
 	return nil
 }
 
-// sees sets what the task may ask for, from its attachments. tasks.mu is held.
+// sees sets what the task may ask for, from its attachments. Tasks.mu is held.
 func (r *runner) sees() {
 	t := r.task
-	a := &dns.Asker{Task: t.ID, Host: r.hostAddr, Netns: r.ns, NDots: ndots(t.Spec.DNSOptions), NoForward: true}
+	a := &dns.Asker{Task: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, NDots: ndots(t.Spec.DNSOptions), NoForward: true}
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
 		if at.Leaving != 0 {
 			continue
@@ -1404,7 +1423,7 @@ func (r *runner) sees() {
 		a.Networks = append(a.Networks, at.Network)
 		// A network that is not known yet has no names either: the next
 		// assignment brings both.
-		if n, ok := r.plumbing.network(at.Network); ok && n.Wired() && !n.Internal {
+		if n, ok := r.node.Network(at.Network); ok && n.Wired() && !n.Internal {
 			a.NoForward = false
 			a.IPv6 = a.IPv6 || slices.ContainsFunc(at.Addrs, netip.Addr.Is6)
 		}
@@ -1503,4 +1522,77 @@ func hosts(t spec.Task, node netip.Addr) []byte {
 		}
 	}
 	return []byte(b.String())
+}
+
+// Changed waits until a task's status is no longer the given one.
+func (m *Tasks) Changed(ctx context.Context, id string, was spec.TaskStatus) error {
+	for {
+		_, st, ok := m.Find(id)
+		if !ok || st != was {
+			return nil
+		}
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}
+
+// Listeners returns the tasks whose programs may be expected to listen. damage is for those that own their network.
+func (m *Tasks) Listeners(damage func(task string) *findings.Finding) []findings.Task {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := make([]findings.Task, 0, len(m.runners))
+	for _, r := range m.runners {
+		t, state := &r.task, r.status.State
+		if r.sandbox == nil || r.sandbox.Netns == "" || t.Desired != spec.DesiredRunning || state != spec.TaskStarting && state != spec.TaskRunning {
+			continue
+		}
+		x := findings.Task{ID: t.ID, Netns: r.sandbox.Netns, Service: t.Service, Status: r.status, Attachments: r.attachments(), Ports: t.Ports}
+		if r.sandbox.Owns() {
+			x.Damage = damage
+		}
+		for _, a := range x.Attachments {
+			if a.Service != "" {
+				x.Service = a.Service
+			}
+		}
+		if !t.Spec.Owner.Foreign() || x.Service != "" || len(x.Ports) > 0 { // else it is its owner's affair
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// Run adopts the tasks that an earlier agent left, and then passes the runtime's events on to the runners, until
+// ctx ends. self is this node's ID. assigned returns its newest assignment, or nil, and whether the managers have
+// sent it since the agent started.
+func (m *Tasks) Run(ctx context.Context, self string, assigned func() (a *dataplane.Assignment, fresh bool)) {
+	events := m.rt.Events(ctx)
+	for ctx.Err() == nil {
+		var known []spec.Task
+		if a, _ := assigned(); a != nil {
+			known = a.Tasks
+		}
+		if err := m.adopt(ctx, known); err == nil {
+			break
+		} else if ctx.Err() == nil {
+			m.log.Error("can't list running tasks; retrying", "error", err)
+			sleep.For(ctx, time.Second)
+		}
+	}
+	if a, fresh := assigned(); a != nil {
+		m.Assign(self, a.Tasks, fresh)
+	}
+	m.node.Publish()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case e, ok := <-events:
+			if !ok {
+				return
+			}
+			m.event(e.ID)
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package agent
+package runner
 
 import (
 	"slices"
@@ -170,13 +170,13 @@ func TestReplicaIsInAVIPWhileItListens(t *testing.T) {
 	b.await("t1 endpoint: app idle")
 	b.await("t1: running listens on no port: takes no connections")
 	b.never("t1 endpoint: app active")
-	if st := b.statuses()["t1"]; st.Listened {
+	if st := b.Statuses()["t1"]; st.Listened {
 		t.Errorf("%+v: it has not listened", st)
 	}
 	b.listens("t1", true)
 	b.await("t1 endpoint: app active")
 	b.await("t1: running")
-	if st := b.statuses()["t1"]; !st.Listened {
+	if st := b.Statuses()["t1"]; !st.Listened {
 		t.Errorf("%+v: it has listened", st)
 	}
 }
