@@ -1,0 +1,78 @@
+package runner
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// hostname of a task: what was asked for, else its name in letters that a host
+// name may have. A task's name is unique, so its host name is, too.
+func hostname(t spec.Task) string {
+	if t.Spec.Hostname != "" {
+		return t.Spec.Hostname
+	}
+	h := strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' {
+			return r
+		}
+		return '-'
+	}, t.Name)
+	if len(h) > 63 {
+		// The end of a replica's name is what makes it unique.
+		h = strings.TrimLeft(h[len(h)-63:], "-")
+	}
+	return h
+}
+
+// resolvConf points the task at its name server. ndots:0, as Docker has it,
+// asks for a name as it is before any search domain. Search domains are the
+// node's unless the task has its own.
+func resolvConf(t spec.TaskSpec, search []string) []byte {
+	if len(t.DNSSearch) > 0 {
+		search = slices.DeleteFunc(slices.Clone(t.DNSSearch), func(d string) bool { return d == "." })
+	}
+	options := slices.Clone(t.DNSOptions)
+	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
+		options = append(options, "ndots:0")
+	}
+	var b strings.Builder
+	b.WriteString("# made by shoal: names of the task's networks, then the node's own resolvers\n")
+	if len(search) > 0 {
+		b.WriteString("search " + strings.Join(search, " ") + "\n")
+	}
+	b.WriteString("nameserver 127.0.0.11\noptions " + strings.Join(options, " ") + "\n")
+	return []byte(b.String())
+}
+
+// hosts names the task itself, as Docker's /etc/hosts does, then its node and
+// what the user added.
+func hosts(t spec.Task, node netip.Addr) []byte {
+	var b strings.Builder
+	b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
+	if node.IsValid() {
+		fmt.Fprintf(&b, "%s\t%s\n", node, spec.HostName)
+	}
+	for _, h := range t.Spec.ExtraHosts {
+		name, addr, err := spec.ParseExtraHost(h)
+		if err != nil {
+			continue // validated when the task was made
+		}
+		if !addr.IsValid() {
+			addr = node
+		}
+		if !addr.IsValid() {
+			continue
+		}
+		fmt.Fprintf(&b, "%s\t%s\n", addr, name)
+	}
+	for _, a := range withoutIPv6(t.Spec, t.Attachments) {
+		for _, ip := range a.Addrs {
+			fmt.Fprintf(&b, "%s\t%s\n", ip, hostname(t))
+		}
+	}
+	return []byte(b.String())
+}

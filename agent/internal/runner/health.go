@@ -1,0 +1,134 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// watchHealth runs the health check. A replica that stays unhealthy is given up,
+// as in Swarm, for another to be started; a task of its own is not.
+func (r *runner) watchHealth(ctx context.Context, replica bool, h spec.HealthCheck) {
+	r.mu.Lock()
+	well := r.fit.ill == ""
+	r.mu.Unlock()
+	begun := time.Now()
+	if st, err := r.programState(ctx); err == nil {
+		begun = begun.Add(-st.Age())
+	}
+	for fails := 0; ; {
+		err := r.checkUnpaused(ctx, h)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil && (errors.Is(err, errPaused) || r.isPaused()) { // a check would be frozen, too
+			if !sleep.For(ctx, doubtInterval) {
+				return
+			}
+			begun = begun.Add(doubtInterval)
+			continue
+		}
+		wait := h.Interval
+		switch {
+		case err == nil:
+			well, fails = true, 0
+			r.judge(func(f *fitness) { f.ill = "" })
+		case well:
+			if fails++; fails >= h.Retries {
+				r.unhealthy(replica, err)
+			}
+		case time.Since(begun) >= h.Patience():
+			r.unhealthy(replica, err)
+		default:
+			r.judge(func(f *fitness) { f.ill = "not healthy yet: " + err.Error() })
+			wait = h.StartInterval
+		}
+		if !sleep.For(ctx, wait) {
+			return
+		}
+	}
+}
+
+var errPaused = errors.New("it is paused")
+
+// checkUnpaused is check, unless the task is paused. Who pauses it ends a check first: its
+// command would be frozen, and nobody could end it.
+func (r *runner) checkUnpaused(ctx context.Context, h spec.HealthCheck) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.pausing.Lock()
+	defer r.pausing.Unlock()
+	r.mu.Lock()
+	paused := r.fit.paused
+	r.endCheck = cancel
+	r.mu.Unlock()
+	if paused {
+		return errPaused
+	}
+	return r.check(ctx, h)
+}
+
+func (r *runner) unhealthy(replica bool, err error) {
+	r.judge(func(f *fitness) {
+		f.ill = spec.Unhealthy + err.Error()
+		if replica {
+			f.dead = f.ill
+		}
+	})
+}
+
+// check runs the health check once; nil is healthy.
+func (r *runner) check(ctx context.Context, h spec.HealthCheck) error {
+	cctx, cancel := context.WithTimeout(ctx, h.Timeout)
+	defer cancel()
+	var out firstBytes
+	p, err := r.rt.Exec(cctx, r.id, runtime.ExecSpec{Command: healthCommand(h), Stdout: &out, Stderr: &out})
+	if err != nil {
+		return fmt.Errorf("the check can't be run: %w", err)
+	}
+	code, err := p.Wait()
+	switch {
+	case errors.Is(cctx.Err(), context.DeadlineExceeded):
+		return fmt.Errorf("the check took longer than %s", h.Timeout)
+	case err != nil:
+		return fmt.Errorf("the check can't be run: %w", err)
+	case code != 0:
+		return errors.New(strings.TrimRight(fmt.Sprintf("exit status %d: %s", code, out.String()), ": "))
+	}
+	return nil
+}
+
+// healthCommand is what a health check runs.
+func healthCommand(h spec.HealthCheck) []string {
+	if len(h.Exec) > 0 {
+		return h.Exec
+	}
+	return []string{"/bin/sh", "-c", h.Command}
+}
+
+// firstBytes keeps the beginning of what is written, for one line of a message.
+// Both streams of a command may write at once.
+type firstBytes struct {
+	mu sync.Mutex
+	b  []byte
+}
+
+func (f *firstBytes) Write(b []byte) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.b = append(f.b, b[:min(len(b), maxCheckOutput-len(f.b))]...)
+	return len(b), nil
+}
+
+func (f *firstBytes) String() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return strings.Join(strings.Fields(strings.ToValidUTF8(string(f.b), "")), " ")
+}

@@ -1,0 +1,165 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// errAgain is the end of a program that is to be started again in its place.
+var errAgain = errors.New("it is being restarted")
+
+// Docker's times between the starts of a program (restartmanager): the first, and the
+// most that doubling makes of it; a run that lasts long begins with the first again.
+const (
+	pauseFirst = 100 * time.Millisecond
+	pauseMost  = time.Minute
+	longRun    = 10 * time.Second
+)
+
+// alonePoll is how often the end of a replica is looked at again while no manager knows.
+const alonePoll = 500 * time.Millisecond
+
+// rest keeps a task that has ended until the managers forget it, and with it its output.
+// It returns true when the task has to be made anew: nobody else would have it replaced.
+func (r *runner) rest(ctx context.Context) bool {
+	r.mu.Lock()
+	task, end, fell := r.task, r.status, r.fell
+	r.mu.Unlock()
+	var look <-chan time.Time
+	if fell && task.Service != "" {
+		t := time.NewTicker(alonePoll)
+		defer t.Stop()
+		look = t.C
+	}
+	for !r.gone() {
+		if r.takeUp(ctx) {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-r.wake:
+		case <-look:
+			delay, ok := r.node.Alone(task, end)
+			if r.unwanted() != "" || !ok {
+				continue
+			}
+			r.log.Warn("no manager responds; restarting a replica on this node", "task", task.Name)
+			if r.anew(ctx, "", delay) {
+				return true
+			}
+			// It is over, and what was said of its addresses is to be said again.
+			look = nil
+			r.release(ctx)
+		}
+	}
+	return false
+}
+
+// again tells whether a program that ended is started again in its place, by its task's
+// own policy.
+func (r *runner) again(st runtime.Status) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t := r.task
+	return !r.forgoten && t.Desired == spec.DesiredRunning && t.Service == "" && t.Spec.RestartsAfter(st.ExitCode != 0 || st.Err != "", t.Attempt)
+}
+
+// persists tells whether a task that has run before, and now can't be made or started,
+// is tried again by its own policy. The first time whoever wants it is told.
+func (r *runner) persists() bool {
+	r.mu.Lock()
+	attempt := r.task.Attempt
+	r.mu.Unlock()
+	return attempt > 0 && r.again(runtime.Status{Err: "it can't be started"})
+}
+
+// anew takes down what is left of a task's run, and waits until it is time for the next:
+// a delay after its end, or 0: Docker's. It is false if none is wanted any more, or ctx has
+// ended. why is what became of that run; "": its program ended.
+func (r *runner) anew(ctx context.Context, why string, delay time.Duration) bool {
+	var st runtime.Status
+	if why == "" {
+		var err error
+		if st, err = r.programState(ctx); err != nil {
+			return false
+		}
+		why = cmp.Or(st.Err, fmt.Sprintf("exit status %d", st.ExitCode))
+	}
+	if st.Ran() >= longRun {
+		r.pause = 0
+	}
+	r.pause = min(max(2*r.pause, pauseFirst), pauseMost)
+	pause := r.pause
+	if delay > 0 { // of which some may have gone by
+		if pause = delay; !st.ExitedAt.IsZero() {
+			pause = min(max(0, delay-time.Since(st.ExitedAt)), delay)
+		}
+	}
+	r.set(func() {
+		r.task.Attempt++
+		r.task.Spec.Attach = false // nobody waits for its first words
+		r.status.ExitCode, r.status.PID, r.status.Released = st.ExitCode, 0, false
+		r.fell, r.fit, r.named = false, fitness{}, nil
+	})
+	r.state(spec.TaskPreparing, fmt.Sprintf("%s; restart %d in %s", why, r.task.Attempt, pause.Round(time.Millisecond)))
+	r.takeDown(ctx)
+	for {
+		err := r.rt.Renew(ctx, r.id)
+		if err != nil && ctx.Err() == nil && !r.persists() {
+			r.state(spec.TaskFailed, err.Error())
+			return false
+		}
+		r.waitWanted(ctx, pause)
+		if ctx.Err() != nil {
+			return false
+		}
+		if why := r.unwanted(); why != "" {
+			r.state(spec.TaskShutdown, why+" before it started again")
+			return false
+		}
+		if err == nil {
+			return true
+		}
+		r.pause = min(2*r.pause, pauseMost)
+		pause = r.pause
+		r.state(spec.TaskPreparing, fmt.Sprintf("%v; tried again in %s", err, pause))
+	}
+}
+
+// takeUp goes on to the run of an ended task that was asked for; false if there is none,
+// or it can't be made.
+func (r *runner) takeUp(ctx context.Context) bool {
+	r.mu.Lock()
+	next := r.next
+	r.mu.Unlock()
+	if next == nil || ctx.Err() != nil {
+		return false
+	}
+	err := r.rt.Renew(ctx, r.id)
+	if ctx.Err() != nil {
+		return false
+	}
+	r.set(func() {
+		r.task.Run, r.task.Attempt, r.task.Spec.Attach = next.Run, 0, next.Spec.Attach
+		r.task.Name, r.task.Attachments, r.task.Ports, r.task.Status = next.Name, next.Attachments, next.Ports, next.Status
+		if r.next != nil && r.next.Run <= next.Run {
+			r.next = nil
+		}
+		r.status = spec.TaskStatus{State: spec.TaskPreparing, Run: next.Run, At: time.Now().UnixMilli(), Wired: r.status.Wired}
+		r.pause, r.fell, r.heard, r.fit = 0, false, false, fitness{}
+	})
+	r.named = nil
+	if err != nil {
+		r.state(spec.TaskFailed, err.Error())
+		r.release(ctx)
+		return false
+	}
+	return true
+}

@@ -1,0 +1,126 @@
+package runner
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// runner moves one task through its life. Its fields are guarded by Tasks.mu.
+type runner struct {
+	*Tasks
+	id   string
+	wake chan struct{} // size 1: task, or the program's state, changed
+
+	task     spec.Task      // of the run that is made, or was last
+	asked    *spec.TaskSpec // task.Spec before its image filled it in; nil: that was never done
+	next     *spec.Task     // as the managers want it, when that is a further run
+	forgoten bool           // the managers have no record of it: stop and remove
+	status   spec.TaskStatus
+	sandbox  *spec.Sandbox
+	ns       string              // the namespace of this run: the task may have another name by now
+	endpoint *spec.EndpointState // nil: not announced
+	adopting bool                // it has not looked at the program yet
+	stopDNS  context.CancelFunc
+	// stopDocker ends what answers at the task's socket of Docker's API; nil: it has none.
+	stopDocker context.CancelFunc
+	asker      atomic.Pointer[dns.Asker]
+	detached   uint64 // attachments that left up to this version are off the network
+	fit        fitness
+	backend    backendState  // of an attached container
+	heard      bool          // who ran it in the foreground knows of its end, or is gone
+	fell       bool          // its program ended by itself, while this agent ran
+	pause      time.Duration // before it was last started again
+	pausing    sync.Mutex    // held by who freezes it, or has it go on, and by health checks
+	endCheck   func()        // ends a health check; nil: there was none yet
+
+	named *hostsLine // what the task's hosts file says of it; nil: not known. Of run only
+}
+
+// attachments are the networks that the task is to be wired to: those it is on,
+// and those it is leaving that still drain. Tasks.mu is held.
+func (r *runner) attachments() []spec.Attachment {
+	if !slices.ContainsFunc(r.task.Attachments, func(a spec.Attachment) bool { return len(a.Addrs) == 0 || a.Leaving != 0 }) {
+		return withoutIPv6(r.task.Spec, r.task.Attachments) // which are replaced, never changed
+	}
+	var out []spec.Attachment
+	for _, a := range r.task.Attachments {
+		if len(a.Addrs) > 0 && (a.Leaving == 0 || a.Leaving > r.detached) {
+			out = append(out, a)
+		}
+	}
+	return withoutIPv6(r.task.Spec, out)
+}
+
+// name is the task's, which may be given another.
+func (r *runner) name() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.task.Name
+}
+
+func (r *runner) kick() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// set changes what the runner says and publishes it.
+func (r *runner) set(fn func()) {
+	r.mu.Lock()
+	fn()
+	r.mu.Unlock()
+	r.node.Publish()
+}
+
+// state records how far the task is.
+func (r *runner) state(s spec.TaskState, msg string) {
+	r.mu.Lock()
+	r.status.State, r.status.Message, r.status.At = s, msg, time.Now().UnixMilli()
+	r.mu.Unlock()
+	r.node.PublishStatus()
+	r.log.Info("task", "task", r.name(), "state", s, "message", msg)
+	r.wakeSharers()
+}
+
+func (r *runner) announce(s spec.EndpointState) { r.set(func() { r.endpoint = &s }) }
+
+func (r *runner) withdraw() { r.set(func() { r.endpoint = nil }) }
+
+// unwanted tells why the task is to end, "" while it is to run.
+func (r *runner) unwanted() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.forgoten:
+		return "removed"
+	case r.task.Desired != spec.DesiredRunning:
+		return "stopped"
+	case r.next != nil:
+		return "started again"
+	}
+	return ""
+}
+
+// gone tells that nothing is to be kept of the task, its output neither.
+func (r *runner) gone() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.forgoten
+}
+
+func (r *runner) programState(ctx context.Context) (runtime.Status, error) {
+	return r.rt.Status(ctx, r.id)
+}
+
+// serves tells whether it is a replica that the balancers choose. Tasks.mu is held.
+func (r *runner) serves() bool {
+	return r.task.Service != "" && r.endpoint != nil && *r.endpoint == spec.EndpointActive
+}

@@ -1,0 +1,147 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Sandboxes returns the namespaces of the tasks. whole is true if none of an earlier agent is missing.
+func (m *Tasks) Sandboxes() (out []spec.Sandbox, whole bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out = slices.Grow(out, len(m.runners))
+	for _, r := range m.runners {
+		if r.sandbox != nil {
+			sb := *r.sandbox
+			sb.Attachments = r.attachments()
+			out = append(out, sb)
+		}
+	}
+	return out, m.isWhole()
+}
+
+// Whole tells that every task of an earlier agent has said what it is: to
+// announce some of them would withdraw the others.
+func (m *Tasks) Whole() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.isWhole()
+}
+
+// isWhole is whole with Tasks.mu held.
+func (m *Tasks) isWhole() bool {
+	for _, r := range m.runners {
+		if r.adopting {
+			return false
+		}
+	}
+	return m.adopted
+}
+
+// Known reports whether the managers have said what is to run here, and that each of it, and
+// what an earlier agent left, has said how it is.
+func (m *Tasks) Known() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.runners {
+		if r.status.At == 0 {
+			return false
+		}
+	}
+	return m.adopted && m.assigned
+}
+
+// Endpoints returns the endpoints that the tasks announce, sorted.
+func (m *Tasks) Endpoints() []spec.Endpoint {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := slices.Grow([]spec.Endpoint(nil), len(m.runners))
+	for _, r := range m.runners {
+		if r.endpoint == nil {
+			continue
+		}
+		for _, a := range r.attachments() {
+			state := *r.endpoint
+			if a.Service != "" && state == spec.EndpointActive {
+				state, _ = r.backendEndpoint()
+			}
+			if a.Leaving != 0 {
+				state = spec.EndpointDraining
+			}
+			out = append(out, spec.Endpoint{Task: r.id, TaskName: r.task.Name, Hostname: hostname(r.task),
+				Service: cmp.Or(r.task.Service, a.Service), Slot: r.task.Slot, Network: a.Network, Addrs: a.Addrs, Aliases: a.Aliases, State: state})
+		}
+	}
+	slices.SortFunc(out, func(a, b spec.Endpoint) int {
+		return cmp.Or(strings.Compare(a.Task, b.Task), strings.Compare(a.Network, b.Network))
+	})
+	return out
+}
+
+// Statuses returns the status of each task, by ID.
+func (m *Tasks) Statuses() map[string]spec.TaskStatus {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := make(map[string]spec.TaskStatus, len(m.runners))
+	for id, r := range m.runners {
+		out[id] = r.status
+	}
+	return out
+}
+
+// Find returns the task of a runner, by ID.
+func (m *Tasks) Find(id string) (spec.Task, spec.TaskStatus, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.runners[id]
+	if r == nil {
+		return spec.Task{}, spec.TaskStatus{}, false
+	}
+	return r.task, r.status, true
+}
+
+// Changed waits until a task's status is no longer the given one.
+func (m *Tasks) Changed(ctx context.Context, id string, was spec.TaskStatus) error {
+	for {
+		_, st, ok := m.Find(id)
+		if !ok || st != was {
+			return nil
+		}
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}
+
+// Listeners returns the tasks whose programs may be expected to listen. damage is for those that own their network.
+func (m *Tasks) Listeners(damage func(task string) *findings.Finding) []findings.Task {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := make([]findings.Task, 0, len(m.runners))
+	for _, r := range m.runners {
+		t, state := &r.task, r.status.State
+		if r.sandbox == nil || r.sandbox.Netns == "" || t.Desired != spec.DesiredRunning || state != spec.TaskStarting && state != spec.TaskRunning {
+			continue
+		}
+		x := findings.Task{ID: t.ID, Netns: r.sandbox.Netns, Service: t.Service, Status: r.status, Attachments: r.attachments(), Ports: t.Ports}
+		if r.sandbox.Owns() {
+			x.Damage = damage
+		}
+		for _, a := range x.Attachments {
+			if a.Service != "" {
+				x.Service = a.Service
+			}
+		}
+		if !t.Spec.Owner.Foreign() || x.Service != "" || len(x.Ports) > 0 { // else it is its owner's affair
+			out = append(out, x)
+		}
+	}
+	return out
+}

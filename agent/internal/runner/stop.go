@@ -1,0 +1,156 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// stop ends the task in good order: it is out of every balancer before its
+// program hears of it. as and why are what it is then said to be.
+func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error {
+	r.mu.Lock()
+	served := r.serves()
+	r.mu.Unlock()
+	r.announce(spec.EndpointDraining)
+	r.state(spec.TaskStopping, "draining")
+	r.mu.Lock()
+	bound := DrainTimeout
+	if r.left {
+		bound = leftTimeout
+	}
+	r.mu.Unlock()
+	err := r.whileRuns(ctx, bound, r.node.Settled)
+	if err == nil && served {
+		_ = r.whileRuns(ctx, 2*inFlight, func(ctx context.Context) error {
+			sleep.For(ctx, inFlight)
+			return nil
+		})
+	}
+	if st, serr := r.programState(ctx); err != nil && ctx.Err() == nil && (serr != nil || st.State == runtime.Running) {
+		r.log.Warn("stopping a task before every node confirmed draining it", "task", r.name(), "error", err)
+	}
+	r.state(spec.TaskStopping, "")
+	r.mu.Lock()
+	signal, grace := r.task.StopWith()
+	r.mu.Unlock()
+	if err := r.rt.Stop(ctx, r.id, signal, grace); err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+		r.withdraw()
+		return err
+	}
+	st, err := r.programState(ctx)
+	if ctx.Err() != nil {
+		return nil
+	}
+	r.withdraw()
+	if err != nil {
+		return err
+	}
+	r.set(func() { r.status.ExitCode = st.ExitCode })
+	r.state(as, why)
+	return nil
+}
+
+// ended sets the final state of a program that ended by itself.
+func (r *runner) ended(st runtime.Status) {
+	s, msg := spec.TaskFailed, st.Err
+	if st.ExitCode == 0 && st.Err == "" {
+		s = spec.TaskComplete
+	} else if msg == "" {
+		msg = fmt.Sprintf("exit status %d", st.ExitCode)
+	}
+	if r.unwanted() != "" {
+		s, msg = spec.TaskShutdown, ""
+	}
+	r.set(func() { r.status.ExitCode, r.status.PID = st.ExitCode, 0 })
+	r.state(s, msg)
+}
+
+// release takes the task off the network and tells the managers that its
+// addresses are free.
+func (r *runner) release(ctx context.Context) {
+	r.takeDown(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	r.set(func() {
+		r.status.Released, r.status.PID = true, 0
+		r.status.At = time.Now().UnixMilli()
+	})
+}
+
+// takeDown takes the task off the network and removes its sandbox.
+func (r *runner) takeDown(ctx context.Context) {
+	r.set(func() { r.sandbox, r.endpoint = nil, nil })
+	if t, _, ok := r.Find(r.id); ok && r.cfg.Count != nil {
+		r.cfg.Count(t, time.Now())
+	}
+	for _, stop := range []func(){r.stopDNS, r.stopDocker} {
+		if stop != nil {
+			stop()
+		}
+	}
+	if !r.insist(ctx, "the task's sandbox can't be removed; trying again", r.rt.Release) {
+		return
+	}
+	if err := r.cfg.Owners.Forget(r.id); err != nil {
+		r.log.Warn("can't remove a task's record", "task", r.name(), "error", err)
+	}
+}
+
+// insist calls fn with the task until it succeeds, and says what of each failure; false: ctx
+// ended first.
+func (r *runner) insist(ctx context.Context, what string, fn func(context.Context, string) error) bool {
+	for {
+		err := fn(ctx, r.id)
+		if err == nil {
+			return true
+		}
+		level := slog.LevelError
+		if errors.Is(err, runtime.ErrUnavailable) {
+			level = slog.LevelWarn // doctor says so, if it stays away
+		}
+		r.log.Log(ctx, level, what, "task", r.name(), "error", err)
+		if !sleep.For(ctx, time.Second) {
+			return false
+		}
+	}
+}
+
+// lingerTime is how long the end of a task that somebody ran in the foreground, and
+// that is forgotten by itself, waits for him: his session was cut as an agent ended.
+const (
+	lingerTime = 10 * time.Second
+	lingerPoll = 50 * time.Millisecond
+)
+
+// linger waits for who is to hear of the task's end. The time is counted as it is
+// waited: an agent that stood still heard nobody meanwhile.
+func (r *runner) linger(ctx context.Context) {
+	for waited := time.Duration(0); waited < lingerTime; waited += lingerPoll {
+		r.mu.Lock()
+		over := r.heard || r.left || !r.task.Spec.Attach || !r.task.Spec.AutoRemove || r.status.At == 0
+		r.mu.Unlock()
+		if over || !sleep.For(ctx, lingerPoll) {
+			return
+		}
+	}
+}
+
+// MarkExitRead notes that who ran a task in the foreground knows of its end.
+func (m *Tasks) MarkExitRead(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r := m.runners[id]; r != nil {
+		r.heard = true
+	}
+}

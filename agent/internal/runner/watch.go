@@ -1,0 +1,69 @@
+package runner
+
+import (
+	"context"
+	"strings"
+
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// watch waits for the program's end, and stops it when it is unwanted.
+func (r *runner) watch(ctx context.Context) error {
+	lctx, cancel := context.WithCancel(ctx)
+	looked := make(chan struct{})
+	go func() {
+		defer close(looked)
+		r.lookAfter(lctx)
+	}()
+	defer func() {
+		cancel()
+		<-looked
+	}()
+	for {
+		st, err := r.programState(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if st.State == runtime.Exited {
+			r.withdraw()
+			if r.again(st) {
+				return errAgain
+			}
+			r.set(func() { r.fell = true })
+			r.ended(st)
+			return nil
+		}
+		if r.unwanted() != "" {
+			return r.stop(ctx, spec.TaskShutdown, "")
+		}
+		r.mu.Lock()
+		dead := r.fit.dead
+		if dead != "" { // what of it is told from here on has it
+			r.status.Health = r.fit.health(r.task)
+		}
+		r.mu.Unlock()
+		if dead != "" {
+			return r.stop(ctx, spec.TaskFailed, dead)
+		}
+		if !r.detach(ctx) || !r.rewire(ctx) {
+			continue
+		}
+		moved, gone := r.lostShared(ctx, st)
+		if moved {
+			return r.follow(ctx)
+		}
+		if gone != "" {
+			st.Note = strings.TrimPrefix(st.Note+"; "+gone, "; ")
+		}
+		r.tell(ctx, st)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.wake:
+		}
+	}
+}
