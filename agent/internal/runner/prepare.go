@@ -3,12 +3,109 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
+
+// prepare creates the task's sandbox, or takes over the one that was found, and serves its sockets. It returns
+// the task with its final spec. shared is the task whose network it shares, or nil.
+func (r *runner) prepare(
+	ctx context.Context, t spec.Task, found *runtime.Status, shared *runner,
+) (_ spec.Task, sb spec.Sandbox, err error) {
+	if found == nil {
+		if t.Spec, err = r.askedSpec(t); err != nil {
+			return t, sb, err
+		}
+	}
+	running := isRunning(found)
+	if err := r.needsIPv6(t); err != nil && !running {
+		return t, sb, err
+	}
+	sb = spec.Sandbox{Task: t.ID, Name: t.Name, Foreign: t.Spec.Owner.Foreign(), Handover: r.handover(t, running),
+		NoLoopback6: t.Spec.DisablesIPv6("lo")}
+	var made runtime.Sandbox
+	if found != nil {
+		made = found.Sandbox
+	} else if made, err = r.create(ctx, &t, shared); err != nil {
+		return t, sb, err
+	}
+	sb.Netns, sb.DNSPort = made.Netns, made.DNSPort
+	r.mu.Lock()
+	r.ns = sb.Netns
+	r.mu.Unlock()
+	if sb.Netns != "" {
+		if err := r.serveDNS(ctx); err != nil {
+			return t, sb, err
+		}
+	}
+	if err := r.serveDocker(ctx); err != nil {
+		return t, sb, fmt.Errorf("socket of Docker's API: %w", err)
+	}
+	return t, sb, nil
+}
+
+// askedSpec returns the spec that the user asked for, with its templates expanded. Each run starts from it,
+// because the image, which fills in the rest, may have changed since the last run.
+func (r *runner) askedSpec(t spec.Task) (spec.TaskSpec, error) {
+	r.mu.Lock()
+	if r.asked == nil {
+		asked := t.Spec.Clone()
+		r.asked = &asked
+	}
+	attach := t.Spec.Attach
+	t.Spec = r.asked.Clone()
+	t.Spec.Attach = attach
+	r.mu.Unlock()
+	if t.Service == "" || !t.Spec.HasTemplates() {
+		return t.Spec, nil
+	}
+	c, err := r.node.TemplateContext(t)
+	if err != nil {
+		return t.Spec, err
+	}
+	if t.Spec, err = t.Spec.Expand(c); err != nil {
+		return t.Spec, err
+	}
+	r.mu.Lock()
+	r.task.Spec = t.Spec
+	r.mu.Unlock()
+	return t.Spec, nil
+}
+
+// create gets the task's image and files, and has the runtime create its sandbox. It fills in t's spec from the
+// image.
+func (r *runner) create(ctx context.Context, t *spec.Task, shared *runner) (runtime.Sandbox, error) {
+	rt := runtime.Task{ID: t.ID, Name: t.Name, Netns: r.netns(*t), Spec: t.Spec, Executor: runtime.ExecutorOf(t.Spec),
+		Hostname: hostname(*t), Keep: t.Service == "" && !t.Spec.AutoRemove}
+	err := r.fetch(ctx, &rt)
+	if err == nil {
+		t.Spec = rt.Spec
+		r.set(func() { r.task.Spec = rt.Spec })
+		rt.Files, err = r.files(ctx, *t)
+	}
+	if err != nil {
+		if ctx.Err() == nil && r.cancelled() {
+			err = errNotStarted
+		}
+		return runtime.Sandbox{}, err
+	}
+	r.mu.Lock()
+	asked := r.asked
+	r.mu.Unlock()
+	rt.ResolvConf, rt.Hosts = resolvConf(t.Spec, r.cfg.Search()), hosts(*t, r.cfg.HostAddr)
+	rt.Data = encodeTask(*t, asked)
+	if shared != nil {
+		shared.share(&rt)
+	}
+	if t.Spec.Image != "" && r.cfg.Docker != nil {
+		rt.Docker = dockerSources(t.Spec.Mounts, r.cfg.DockerSocket, usualDocker)
+	}
+	return r.rt.Create(ctx, rt)
+}
 
 // ErrNotGiven means that the managers refuse to give this node a secret or config.
 var ErrNotGiven = errors.New("not assigned to this node")
@@ -50,8 +147,8 @@ func (r *runner) files(ctx context.Context, t spec.Task) ([][]byte, error) {
 	}
 }
 
-// prepare fetches what the task needs, its image, for as long as it is wanted.
-func (r *runner) prepare(ctx context.Context, t *runtime.Task) error {
+// fetch gets what the task needs, its image, for as long as it is wanted.
+func (r *runner) fetch(ctx context.Context, t *runtime.Task) error {
 	if t.Executor == "" && !t.Spec.Owner.Foreign() {
 		return nil
 	}

@@ -185,9 +185,6 @@ func (r *runner) lookAfter(ctx context.Context) {
 	if looks {
 		wg.Go(func() { r.watchListening(ctx, t) })
 	}
-	if t.Spec.Owner.Foreign() {
-		wg.Go(func() { r.watchBackend(ctx) })
-	}
 	if t.Spec.Health != nil {
 		wg.Go(func() { r.watchHealth(ctx, t.Service != "", t.Spec.Health.WithDefaults()) })
 	}

@@ -36,11 +36,7 @@ func (r *runner) awaitShared(ctx context.Context, id string) (*runner, error) {
 				return other, nil
 			}
 		}
-		if ctx.Err() != nil {
-			return nil, nil
-		}
-		if why := r.unwanted(); why != "" {
-			r.state(spec.TaskShutdown, why+" before it started")
+		if ctx.Err() != nil || r.cancelled() {
 			return nil, nil
 		}
 		if !said {

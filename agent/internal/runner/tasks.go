@@ -1,5 +1,9 @@
 // Package runner moves the tasks of a node through their lives. [Tasks] has one runner for each task, and
 // that runner alone decides what the node says of the task, in gossip and to the managers.
+//
+// One run of a task has four steps, each in the file of its name: prepare, start, watch and stop. life.go joins
+// them for Shoal's own tasks, and attached.go for the containers of other programs. restart.go leads from one run
+// to the next.
 package runner
 
 import (

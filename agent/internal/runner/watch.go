@@ -8,13 +8,14 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// watch waits for the program's end, and stops it when it is unwanted.
-func (r *runner) watch(ctx context.Context) error {
+// watch waits for the program's end, and stops it when it is unwanted. look runs meanwhile, until
+// its context ends.
+func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 	lctx, cancel := context.WithCancel(ctx)
 	looked := make(chan struct{})
 	go func() {
 		defer close(looked)
-		r.lookAfter(lctx)
+		look(lctx)
 	}()
 	defer func() {
 		cancel()

@@ -1,0 +1,60 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// announceFirst publishes the task's sandbox and the first state of its endpoints. running is true for a program
+// that an earlier agent started.
+func (r *runner) announceFirst(ctx context.Context, t spec.Task, sb spec.Sandbox, running bool) {
+	fit := r.firstFitness(ctx, t, sb.Netns != "", running)
+	first := spec.EndpointStarting
+	if running {
+		switch {
+		case fit.paused || r.unwanted() != "" || fit.ill != "" || fit.deaf != "":
+			first = spec.EndpointDraining
+		case !fit.quiet:
+			first = spec.EndpointActive
+		case fit.idle:
+			first = spec.EndpointIdle
+		}
+	}
+	r.set(func() {
+		r.adopting, r.fit = false, fit
+		if r.endpoint = &first; sb.Netns != "" {
+			r.sandbox = &sb
+		}
+	})
+}
+
+// startProgram waits for the task's network and for its restart delay, and then starts its program.
+func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
+	err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.node.Wired(ctx, t) })
+	if err != nil && r.unwanted() == "" {
+		return err
+	}
+	r.noteWired(joined(t.Attachments), false)
+	if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {
+		r.log.Debug("starting a task before every node confirmed its route", "task", t.Name, "missing", err)
+	}
+	if wait := time.Until(time.UnixMilli(t.NotBefore)); t.NotBefore > 0 && wait > 0 && r.unwanted() == "" {
+		r.state(spec.TaskPreparing, fmt.Sprintf("waiting %s before it starts again", wait.Round(time.Millisecond)))
+		r.waitUnless(ctx, wait)
+	}
+	if ctx.Err() != nil || r.cancelled() {
+		return errNotStarted
+	}
+	r.state(spec.TaskStarting, "")
+	err = r.rt.Start(ctx, t.ID)
+	if err != nil {
+		if st, serr := r.programState(ctx); serr == nil && st.State == runtime.Exited {
+			r.set(func() { r.status.ExitCode = st.ExitCode })
+		}
+	}
+	return err
+}
