@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -23,7 +24,7 @@ type cachedAssignment struct {
 	Node    string `json:"node,omitempty"`
 	// Identity is the node's own, for the case that node.json and its copy are lost.
 	Identity *identity `json:"identity,omitempty"`
-	assignment
+	assignment.Assignment
 	// Sum is the last member of the object: the SHA-256, in hex, of the file as it
 	// would be without it. Versions of before neither write nor read it.
 	Sum *string `json:"sum,omitempty"`
@@ -32,7 +33,7 @@ type cachedAssignment struct {
 // assignmentEncoder writes assignment.json. It keeps the encoded nodes, which are most of the file in
 // a large cluster and rarely change.
 type assignmentEncoder struct {
-	of    *assignment
+	of    *assignment.Assignment
 	nodes map[string]encodedNode // by ID
 }
 
@@ -42,16 +43,16 @@ type encodedNode struct {
 	text    []byte
 }
 
-func (e *assignmentEncoder) encode(a *assignment, id *identity) ([]byte, error) {
+func (e *assignmentEncoder) encode(a *assignment.Assignment, id *identity) ([]byte, error) {
 	// The outer field hides the assignment's own, and comes last.
 	b, err := json.Marshal(struct {
 		cachedAssignment
 		Nodes [0]spec.Node `json:"nodes"`
-	}{cachedAssignment: cachedAssignment{Cluster: id.Cluster.ID, Node: id.NodeID, Identity: id, assignment: *a}})
+	}{cachedAssignment: cachedAssignment{Cluster: id.Cluster.ID, Node: id.NodeID, Identity: id, Assignment: *a}})
 	if err != nil {
 		return nil, err
 	}
-	if !a.Follows(e.of.plane()) || len(e.nodes) > len(a.Nodes) {
+	if !a.Follows(e.of.Plane()) || len(e.nodes) > len(a.Nodes) {
 		e.nodes = map[string]encodedNode{}
 	}
 	e.of = a
@@ -92,19 +93,19 @@ func briefly(n *spec.Node) *spec.Node {
 // decodeAssignment reads what an assignmentEncoder wrote for this node, or a version
 // of before, which said neither whose it is nor a checksum: it must name this node
 // at least.
-func decodeAssignment(b []byte, cluster, node string) (*assignment, error) {
+func decodeAssignment(b []byte, cluster, node string) (*assignment.Assignment, error) {
 	c, err := parseCache(b)
 	switch {
 	case err != nil:
 		return nil, err
 	case c.Sum != nil && (c.Cluster != cluster || c.Node != node):
 		return nil, fmt.Errorf("it belongs to node %s in cluster %s", c.Node, c.Cluster)
-	case !c.known():
+	case !c.Known():
 		return nil, errors.New("it contains no assignment")
 	case !slices.ContainsFunc(c.Nodes, func(n spec.Node) bool { return n.ID == node }):
 		return nil, errors.New("it belongs to another node")
 	}
-	return &c.assignment, nil
+	return &c.Assignment, nil
 }
 
 // parseCache reads assignment.json, and refuses what its checksum is not of. One of
@@ -141,7 +142,7 @@ func (m *member) loadAssignment() {
 	if entered {
 		return // by init or join just now: the first assignment is to come
 	}
-	var a *assignment
+	var a *assignment.Assignment
 	b, err := os.ReadFile(m.assignmentPath())
 	if errors.Is(err, os.ErrNotExist) {
 		err = errors.New("the file is missing")
@@ -169,7 +170,7 @@ func (m *member) cacheFault() error {
 	return fmt.Errorf("no valid cached assignment: %s: %w", m.assignmentPath(), m.cacheErr)
 }
 
-func (m *member) saveAssignment(a *assignment) {
+func (m *member) saveAssignment(a *assignment.Assignment) {
 	m.saveMu.Lock()
 	defer m.saveMu.Unlock()
 	m.mu.Lock()
@@ -196,12 +197,10 @@ const (
 // saveLoop keeps what the managers said last, soon after they said it; at the end,
 // what they said last of all.
 func (m *member) saveLoop() {
-	var saved *assignment
+	var saved *assignment.Assignment
 	save := func() {
-		m.mu.Lock()
-		a := m.assigned
-		m.mu.Unlock()
-		if a.known() && a != saved {
+		a := m.assignment()
+		if a.Known() && a != saved {
 			m.saveAssignment(a)
 			saved = a
 		}
@@ -219,7 +218,7 @@ func (m *member) saveLoop() {
 		case <-m.saveWake:
 		}
 		// The file lists all nodes. In a large cluster it waits for the changes that follow.
-		if m.large() && saved != nil && !sleep.For(m.ctx, min(time.Duration(len(saved.Nodes))*savePerNode, saveLatest)) {
+		if m.assignment().IsLarge() && saved != nil && !sleep.For(m.ctx, min(time.Duration(len(saved.Nodes))*savePerNode, saveLatest)) {
 			return
 		}
 		save()

@@ -9,15 +9,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/spec"
 )
 
-func cached() *assignment {
-	return &assignment{Assignment: dataplane.Assignment{Index: 7, Nodes: []spec.Node{{ID: "n1", Name: "node1"}, {ID: "n2", Name: "node2"}},
+func cached() *assignment.Assignment {
+	return &assignment.Assignment{Assignment: dataplane.Assignment{Index: 7, Nodes: []spec.Node{{ID: "n1", Name: "node1"}, {ID: "n2", Name: "node2"}},
 		Networks: []spec.Network{{ID: "app", Name: "app"}},
-		Tasks:    []spec.Task{{ID: "t1", Node: "n1", Desired: spec.DesiredRunning}}}, Trust: &trust{Signs: "abc"}}
+		Tasks:    []spec.Task{{ID: "t1", Node: "n1", Desired: spec.DesiredRunning}}}, Trust: &assignment.Trust{Signs: "abc"}}
 }
 
 func self(cluster, node string) *identity {
@@ -32,7 +33,7 @@ func TestCachedAssignment(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Versions of before read it as they read their own, and theirs is read here.
-	var old assignment
+	var old assignment.Assignment
 	if err := json.Unmarshal(whole, &old); err != nil || !reflect.DeepEqual(&old, cached()) {
 		t.Fatalf("a version of before reads %+v, %v", old, err)
 	}
@@ -107,30 +108,30 @@ func TestUnknownAssignment(t *testing.T) {
 	}
 	m.saveAssignment(cached())
 	m.loadAssignment()
-	if err := m.cacheFault(); err != nil || !m.assigned.known() || m.nodes.Load() == nil {
+	if err := m.cacheFault(); err != nil || !m.assigned.Known() || m.nodes.Load() == nil {
 		t.Errorf("as it should be: %+v, %v", m.assigned, err)
 	}
-	m.assigned = &assignment{Trust: &trust{}}
+	m.assigned = &assignment.Assignment{Trust: &assignment.Trust{}}
 	if err := os.Remove(m.assignmentPath()); err != nil {
 		t.Fatal(err)
 	}
-	if m.loadAssignment(); m.cacheFault() != nil || m.assigned == nil || m.assigned.known() {
+	if m.loadAssignment(); m.cacheFault() != nil || m.assigned == nil || m.assigned.Known() {
 		t.Errorf("after init: %+v, %v", m.assigned, m.cacheFault())
 	}
 }
 
 func TestSavedNodesFollowChanges(t *testing.T) {
 	var e assignmentEncoder
-	var before *assignment
+	var before *assignment.Assignment
 	for _, nodes := range [][]spec.Node{
 		{{ID: "b", Name: "one", Version: 1}},
 		{{ID: "a", Version: 2}, {ID: "b", Name: "one", Version: 1}},
 		{{ID: "a", Version: 2}, {ID: "b", Name: "two", Version: 3}},
 		{{ID: "b", Name: "two", Version: 3}},
 	} {
-		a := &assignment{}
+		a := &assignment.Assignment{}
 		a.Index, a.Nodes = 1, nodes
-		a.Told(before.plane())
+		a.Told(before.Plane())
 		before = a
 		b, err := e.encode(a, &identity{NodeID: "b"})
 		if err != nil {
@@ -146,15 +147,15 @@ func TestSavedNodesFollowChanges(t *testing.T) {
 // of the managers.
 func TestSavedKeysOfPartners(t *testing.T) {
 	var e assignmentEncoder
-	var before *assignment
+	var before *assignment.Assignment
 	for partner, want := range map[string]string{"c": "abc", "d": "abd"} {
-		a := &assignment{}
+		a := &assignment.Assignment{}
 		a.Index, a.Large, a.Hosts = 1, true, map[string][]string{"net": {"b", partner}}
 		for _, id := range []string{"a", "b", "c", "d"} {
 			a.Nodes = append(a.Nodes, spec.Node{ID: id, Role: spec.RoleWorker, PublicKey: []byte(id)})
 		}
 		a.Nodes[0].Role = spec.RoleManager
-		a.Told(before.plane())
+		a.Told(before.Plane())
 		before = a
 		b, err := e.encode(a, &identity{NodeID: "b"})
 		if err != nil {

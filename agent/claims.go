@@ -18,6 +18,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -45,13 +46,13 @@ import (
 
 // Bounds of questions about claims.
 const (
-	claimTimeout = time.Second     // of one
-	claimAgain   = 2 * time.Second // between those about what was given before
-	claimGrace   = aloneAfter      // of managers that have answered before, and don't
-	claimRest    = 15              // in a large cluster, only every so many of those is asked
-	claimBatch   = 1000            // claims in one
-	claimPerNode = 100             // of them, of one node: none keeps the others waiting
-	claimOld     = 50              // of those that are asked about again
+	claimTimeout = time.Second           // of one
+	claimAgain   = 2 * time.Second       // between those about what was given before
+	claimGrace   = assignment.AloneAfter // of managers that have answered before, and don't
+	claimRest    = 15                    // in a large cluster, only every so many of those is asked
+	claimBatch   = 1000                  // claims in one
+	claimPerNode = 100                   // of them, of one node: none keeps the others waiting
+	claimOld     = 50                    // of those that are asked about again
 )
 
 // claims are the endpoints of other nodes, and what the managers say of them.
@@ -354,7 +355,7 @@ func (m *member) claimLoop() {
 		case <-t.C:
 			ticks++
 			disputed = disputed && m.claims.disputed()
-			if old = !m.large() || ticks%claimRest == 0 || disputed; !old {
+			if old = !m.assignment().IsLarge() || ticks%claimRest == 0 || disputed; !old {
 				continue
 			}
 		}
@@ -364,7 +365,7 @@ func (m *member) claimLoop() {
 		}
 		asked := time.Now()
 		no, err := m.askClaims(eps)
-		if err != nil && !failed && m.large() {
+		if err != nil && !failed && m.assignment().IsLarge() {
 			m.claims.rested(asked)
 		}
 		failed, disputed = err != nil, disputed || len(no) > 0
@@ -493,7 +494,7 @@ func (m *member) askClaims(eps []spec.Endpoint) (no map[uint32]bool, err error) 
 		}
 		req.Claims = append(req.Claims, x)
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.patience(claimTimeout))
+	ctx, cancel := context.WithTimeout(m.ctx, m.assignment().Patience(claimTimeout))
 	defer cancel()
 	resp, err := m.client.CheckEndpoints(ctx, connect.NewRequest(req))
 	if err != nil {

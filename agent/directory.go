@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -18,7 +19,7 @@ import (
 // directory remembers what gossip was told of the nodes. Most assignments change none of it.
 type directory struct {
 	mu    sync.Mutex
-	of    *assignment
+	of    *assignment.Assignment
 	keys  map[string][]crypto.PublicKey // by their encoding
 	heard map[string]bool               // networks for which hear has waited, by ID
 }
@@ -27,7 +28,7 @@ type directory struct {
 // managers have it.
 func (m *member) trustGossip() {
 	had := m.g.KeyIDs()
-	if err := m.g.SetKeys(m.gossipKeys()); err != nil {
+	if err := m.g.SetKeys(m.assignment().GossipKeys()); err != nil {
 		m.log.Error("can't use the gossip keys from the managers", "error", err)
 	}
 	if !slices.Equal(had, m.g.KeyIDs()) {
@@ -36,13 +37,11 @@ func (m *member) trustGossip() {
 	c := &m.directory
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m.mu.Lock()
-	a := m.assigned
-	m.mu.Unlock()
+	a := m.assignment()
 	if a == nil || len(a.Nodes) == 0 {
 		return // after init or join: the first assignment is to come
 	}
-	was := c.of.plane()
+	was := c.of.Plane()
 	c.of = a
 	maps.DeleteFunc(c.heard, func(id string, _ bool) bool { return len(a.Hosts[id]) == 0 })
 	if a.SameNodes(was) && a.Large == was.Large && maps.EqualFunc(a.Hosts, was.Hosts, slices.Equal) && slices.Equal(a.Everywhere(), was.Everywhere()) {
@@ -68,7 +67,7 @@ func (m *member) trustGossip() {
 }
 
 // scopeOf returns the Scope of a node in a large cluster, and nil in any other.
-func scopeOf(a *assignment, partners []*spec.Node) *gossip.Scope {
+func scopeOf(a *assignment.Assignment, partners []*spec.Node) *gossip.Scope {
 	if !a.Large {
 		return nil
 	}
@@ -85,30 +84,13 @@ func scopeOf(a *assignment, partners []*spec.Node) *gossip.Scope {
 	return s
 }
 
-// large reports whether the managers have said that the cluster is large.
-func (m *member) large() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.assigned != nil && m.assigned.Large
-}
-
-// patience returns how long to wait for the leader. A large cluster waits longer: if its nodes all
-// gave up on a slow leader and connected again, they would keep it slow. The connection's keepalives
-// find a leader that is gone.
-func (m *member) patience(usual time.Duration) time.Duration {
-	if m.large() {
-		return min(5*usual, 10*time.Second)
-	}
-	return usual
-}
-
 // hearWait bounds hear. It is longer than a partner takes to be found dead.
 const hearWait = 5 * time.Second
 
 // hear waits until the View has the endpoints of networks that are new on this node. In a large
 // cluster other nodes send them only now, and a task that started sooner would miss live services.
 func (m *member) hear(ctx context.Context, networks []string) {
-	if !m.large() {
+	if !m.assignment().IsLarge() {
 		return
 	}
 	m.trustGossip() // assign may not have come so far

@@ -123,10 +123,8 @@ func (m *member) keepFiles() {
 			continue
 		}
 		m.saveIdentity()
-		m.mu.Lock()
-		a := m.assigned
-		m.mu.Unlock()
-		if a.known() {
+		a := m.assignment()
+		if a.Known() {
 			m.saveAssignment(a)
 		}
 	}

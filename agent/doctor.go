@@ -92,12 +92,11 @@ func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse 
 	for _, c := range m.certificateChecks(time.Now()) {
 		check("certificate", c.status, c.message, c.hint)
 	}
-	info := &shoalv1.InfoResponse{}
-	switch m.levels(info); {
-	case int(info.ClusterLevel) > state.Level:
-		check("version", "error", fmt.Sprintf("this node's Shoal is too old: it has feature level %d, and the cluster uses level %d, so new features don't work here", state.Level, info.ClusterLevel), "upgrade Shoal on this node")
-	case len(info.Waiting) > 0:
-		check("version", "warn", fmt.Sprintf("some managers run an older version, so the cluster stays at feature level %d instead of %d: %s", info.ClusterLevel, state.Level, strings.Join(info.Waiting, ", ")),
+	switch level, waiting := m.assignment().Levels(); {
+	case level > state.Level:
+		check("version", "error", fmt.Sprintf("this node's Shoal is too old: it has feature level %d, and the cluster uses level %d, so new features don't work here", state.Level, level), "upgrade Shoal on this node")
+	case len(waiting) > 0:
+		check("version", "warn", fmt.Sprintf("some managers run an older version, so the cluster stays at feature level %d instead of %d: %s", level, state.Level, strings.Join(waiting, ", ")),
 			"upgrade Shoal there, or remove managers that are gone with 'shoal node rm'")
 	default:
 		check("version", "ok", fmt.Sprintf("%s, feature level %d", a.cfg.Version, state.Level), "")

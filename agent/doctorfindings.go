@@ -13,10 +13,8 @@ import (
 // lookAtListeners returns the findings about where this node's programs listen, by task.
 func lookAtListeners(m *member) map[string]*findings.Finding {
 	reader, ok := m.cfg.Tracer.(findings.Reader)
-	m.mu.Lock()
-	a := m.assigned
-	m.mu.Unlock()
-	if !ok || !a.known() {
+	a := m.assignment()
+	if !ok || !a.Known() {
 		return nil
 	}
 	return m.listeners.Look(reader, findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}, m.tasks.Listeners(cutOff(m.ctx, m.cfg.Tracer, m.data.View())), time.Now())

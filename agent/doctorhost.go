@@ -36,9 +36,7 @@ func (a *Agent) startFinding() *finding {
 
 // doctorHost checks what Shoal needs of this machine's network.
 func (m *member) doctorHost(ctx context.Context, check checkFunc) {
-	m.mu.Lock()
-	a := m.assigned
-	m.mu.Unlock()
+	a := m.assignment()
 	if a != nil && m.cfg.HostRoutes != nil {
 		report(check, "subnets", subnetFindings(a.Networks, m.cfg.HostRoutes(), m.nodeAddrs()))
 	}
@@ -65,7 +63,7 @@ func (m *member) firewallFindings(ctx context.Context) []finding {
 	var out []finding
 	if m.cfg.DropRules != nil {
 		ports := []int{m.ident.ControlPort, m.ident.GossipPort, m.ident.Cluster.DataPathPort}
-		if m.cfg.EncryptionPort != 0 && m.encryption().On() {
+		if m.cfg.EncryptionPort != 0 && m.assignment().Encryption().On() {
 			ports = append(ports, m.cfg.EncryptionPort, m.cfg.EncryptionPort+1)
 		}
 		rules, err := m.cfg.DropRules(ctx, ports)
@@ -74,7 +72,7 @@ func (m *member) firewallFindings(ctx context.Context) []finding {
 		}
 		for _, r := range rules {
 			out = append(out, finding{"warn", fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port),
-				r.Advice(m.nodeAddrs(), r.Port == m.ident.Cluster.DataPathPort && m.encryption().On())})
+				r.Advice(m.nodeAddrs(), r.Port == m.ident.Cluster.DataPathPort && m.assignment().Encryption().On())})
 		}
 	}
 	if m.cfg.Blocked != nil {
@@ -111,7 +109,7 @@ func (m *member) tracedFindings(ctx context.Context) []finding {
 		port     int
 	}
 	ports := []port{{spec.UDP, m.ident.Cluster.DataPathPort}, {spec.TCP, m.ident.ControlPort}, {spec.TCP, m.ident.GossipPort}, {spec.UDP, m.ident.GossipPort}}
-	if m.cfg.EncryptionPort != 0 && m.encryption().On() {
+	if m.cfg.EncryptionPort != 0 && m.assignment().Encryption().On() {
 		ports = append(ports, port{spec.UDP, m.cfg.EncryptionPort}, port{spec.UDP, m.cfg.EncryptionPort + 1})
 	}
 	n := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}

@@ -51,9 +51,7 @@ func (m *member) askNodes(ctx context.Context, silent []spec.Peer) []nodeReply {
 			out = append(out, nodeReply{id: id, name: name, addr: addr, port: port, manager: manager})
 		}
 	}
-	m.mu.Lock()
-	a := m.assigned
-	m.mu.Unlock()
+	a := m.assignment()
 	if a != nil {
 		for _, n := range a.Nodes {
 			if n.Role == spec.RoleManager {
@@ -275,7 +273,7 @@ func (m *member) doctorNodes(ctx context.Context, noLeader error, check checkFun
 		report(check, "gossip", fs)
 	case !snap.Synced:
 		check("gossip", "warn", "no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp only between the nodes", m.ident.GossipPort, m.ident.GossipPort))
-	case m.large():
+	case m.assignment().IsLarge():
 		check("gossip", "ok", fmt.Sprintf("large cluster: %d partners, %d endpoints", others, len(snap.Endpoints)), "")
 	default:
 		check("gossip", "ok", fmt.Sprintf("%d nodes, %d endpoints", len(snap.Members), len(snap.Endpoints)), "")

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/control/state"
@@ -72,7 +73,7 @@ func (m *member) doctorObjects(ctx context.Context, lists bool) (o *clusterObjec
 
 // nameFindings reports names that exist twice, from before they were rejected.
 func nameFindings(o *clusterObjects) []finding {
-	a, err := toAssignment(&shoalv1.AssignmentsResponse{Nodes: o.nodes, Networks: o.networks, Services: o.services, Tasks: o.tasks}, nil)
+	a, err := assignment.Decode(&shoalv1.AssignmentsResponse{Nodes: o.nodes, Networks: o.networks, Services: o.services, Tasks: o.tasks}, nil)
 	if err != nil {
 		return []finding{{"warn", "can't read the managers' lists: " + err.Error(), "upgrade Shoal on this node"}}
 	}

@@ -43,20 +43,10 @@ func (e *encrypts) check(c Config, needed bool, now time.Time) error {
 	return e.err
 }
 
-// encryption returns which keys the cluster's encrypted networks use.
-func (m *member) encryption() spec.Encryption {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned == nil || m.assigned.Trust == nil {
-		return spec.Encryption{}
-	}
-	return m.assigned.Trust.Encryption
-}
-
 // cantEncrypt returns why this node can't take part in encrypted networks; nil: it can. A node
 // that has WireGuard, but can't make its device, can't either.
 func (m *member) cantEncrypt() error {
-	e := m.encryption()
+	e := m.assignment().Encryption()
 	if err := m.encrypts.check(m.cfg, e.On(), time.Now()); err != nil {
 		return err
 	}
@@ -93,7 +83,7 @@ func (m *member) encryptionText() (text string, ok bool) {
 	if err := m.cantEncrypt(); err != nil {
 		return "this node runs no tasks on encrypted networks: " + err.Error(), false
 	}
-	switch e := m.encryption(); {
+	switch e := m.assignment().Encryption(); {
 	case !e.On():
 		return "WireGuard (no network is encrypted)", true
 	case m.ident.Cluster.Encrypt:
@@ -107,7 +97,7 @@ func (m *member) encryptionText() (text string, ok bool) {
 func (m *member) doctorEncryption(check checkFunc) {
 	text, ok := m.encryptionText()
 	switch {
-	case !ok && m.encryption().On():
+	case !ok && m.assignment().Encryption().On():
 		check("encryption", "warn", text, "")
 		return
 	case m.cfg.Unheard == nil || !ok:

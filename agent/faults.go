@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
@@ -19,13 +20,13 @@ const (
 
 // faultsOf tells the managers of the services and tasks that this node can't do
 // all it should for, by the objects of vip and ingress that failed.
-func faultsOf(a *assignment, failed []reconcile.ObjectStatus) []*shoalv1.ReportRequest_Fault {
+func faultsOf(a *assignment.Assignment, failed []reconcile.ObjectStatus) []*shoalv1.ReportRequest_Fault {
 	if a == nil {
 		return nil
 	}
 	var out []*shoalv1.ReportRequest_Fault
 	for _, o := range failed {
-		id := a.faultOf(o.Owner)
+		id := faultOf(a, o.Owner)
 		if id == "" {
 			continue
 		}
@@ -39,7 +40,7 @@ func faultsOf(a *assignment, failed []reconcile.ObjectStatus) []*shoalv1.ReportR
 
 // faultOf is the ID under which the managers keep the faults of an owner: that of a service,
 // or of a task that is no service's; "" for what is neither, or not known any more.
-func (a *assignment) faultOf(o objects.Owner) string {
+func faultOf(a *assignment.Assignment, o objects.Owner) string {
 	switch o.Kind {
 	case objects.Service:
 		if slices.ContainsFunc(a.Services, func(s spec.Service) bool { return s.ID == o.ID }) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
@@ -11,7 +12,7 @@ import (
 )
 
 func TestFaultsOf(t *testing.T) {
-	a := &assignment{Assignment: dataplane.Assignment{
+	a := &assignment.Assignment{Assignment: dataplane.Assignment{
 		Networks: []spec.Network{{ID: "n1", Name: "app"}},
 		Services: []spec.Service{{ID: "s1", Spec: spec.ServiceSpec{Name: "web"}}},
 		Tasks:    []spec.Task{{ID: "t1", Name: "web.1.x", Service: "s1"}, {ID: "t2", Name: "c1"}},

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -96,7 +97,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 			return err
 		}
 		ident.Number = n.Number
-		m.assigned = &assignment{Trust: toTrust(control.TrustInfo(tr))}
+		m.assigned = &assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))}
 		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
 			return err
 		}

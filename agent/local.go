@@ -30,7 +30,8 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 		resp.Cluster = m.ident.Cluster.ID
 		resp.Node = api.Node(m.node(m.role()))
 		resp.Leader = m.leader()
-		m.levels(resp)
+		level, waiting := m.assignment().Levels()
+		resp.ClusterLevel, resp.Waiting = int32(level), waiting
 		resp.Encryption, _ = m.encryptionText()
 		resp.Locked = errors.As(m.managerFault(), &control.LockedError{})
 		for _, f := range m.diskFaults() {

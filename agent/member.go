@@ -22,6 +22,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
@@ -45,10 +46,8 @@ import (
 
 // Timers of a member.
 const (
-	reportInterval = time.Second     // sign of life to the leader; it takes 3 s of silence for suspicion
-	reportTimeout  = 2 * time.Second // one report
-	streamSilence  = 5 * time.Second // of an assignment stream that sends one each second
-	wireWait       = 5 * time.Second // for this node's kernel to follow the cluster, after a start: then it counts as ready all the same
+	reportTimeout = 2 * time.Second // one report
+	wireWait      = 5 * time.Second // for this node's kernel to follow the cluster, after a start: then it counts as ready all the same
 )
 
 // member is the node's life in one cluster.
@@ -115,7 +114,7 @@ type member struct {
 	mgrDone    chan struct{}
 	encrypts   encrypts
 	announced  atomic.Pointer[spec.PeerKeys] // as last seen in the kernel
-	assigned   *assignment
+	assigned   *assignment.Assignment
 	fresh      bool  // assigned came from the managers since the start
 	halting    bool  // its machine goes down
 	cacheErr   error // why what they said before it is not known; nil: it is
@@ -138,7 +137,8 @@ func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.L
 		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), saveWake: make(chan struct{}, 1), paths: newPaths(), claims: newClaims(ident.NodeID, log), acked: map[string]spec.TaskStatus{}}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
-	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: m.patience, Log: log})
+	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
+	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: patience, Log: log})
 	m.byID = m.peer.NodesBy(m.controlAddr)
 	m.kept.log = log
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Sockets: cfg.Sockets, Policy: cfg.Policy,
@@ -233,6 +233,27 @@ func (m *member) stopManager() error {
 	return control.GiveUp(m.cfg.DataDir)
 }
 
+// latest returns the newest assignment, and whether the managers have sent it since the agent started.
+func (m *member) latest() (*assignment.Assignment, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.assigned, m.fresh
+}
+
+// assignment returns the newest assignment, or nil.
+func (m *member) assignment() *assignment.Assignment {
+	a, _ := m.latest()
+	return a
+}
+
+// reportAll sends every status again: another leader may not have what the last one was told.
+func (m *member) reportAll() {
+	m.mu.Lock()
+	m.acked = map[string]spec.TaskStatus{}
+	m.mu.Unlock()
+	wake.Up(m.reportWake)
+}
+
 // role is this node's, which the managers may change.
 func (m *member) role() string {
 	m.mu.Lock()
@@ -269,7 +290,7 @@ func (m *member) start() error {
 	g, err := gossip.Open(gossip.Config{
 		NodeID: m.ident.NodeID, Name: m.ident.Name, Number: m.ident.Number, Role: m.ident.Role, Cluster: m.ident.Cluster.ID,
 		Addr: m.ident.Addr, Bind: m.ident.listen(), Port: m.ident.GossipPort, ControlPort: m.ident.ControlPort, DataDir: m.cfg.DataDir, Log: m.log,
-		Tuning: m.cfg.Gossip, Present: present, Keys: m.gossipKeys(), Signer: m.creds.Signer(),
+		Tuning: m.cfg.Gossip, Present: present, Keys: m.assignment().GossipKeys(), Signer: m.creds.Signer(),
 	})
 	if err != nil {
 		return err
@@ -297,15 +318,13 @@ func (m *member) start() error {
 	m.joinKnown()
 	m.answer() // silence begins now
 	m.began = m.answered
-	m.wg.Go(func() {
-		m.tasks.Run(m.ctx, m.ident.NodeID, func() (*dataplane.Assignment, bool) {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			return m.assigned.plane(), m.fresh
-		})
-	})
+	m.wg.Go(func() { m.tasks.Run(m.ctx, m.ident.NodeID, m.latest) })
 	m.wg.Go(func() { m.data.Run(m.ctx, g) })
-	m.wg.Go(m.assignLoop)
+	stream := &assignment.Stream{
+		Node: m.ident.NodeID, Managers: m.client, Latest: m.latest, Replaced: m.fwd.Replaced,
+		Answered: m.answer, Opened: m.reportAll, Take: m.assign, Evicted: m.evicted, Log: m.log,
+	}
+	m.wg.Go(func() { stream.Run(m.ctx) })
 	m.wg.Go(m.saveLoop)
 	m.wg.Go(m.followLoop)
 	m.wg.Go(m.reportLoop)
@@ -446,19 +465,15 @@ func (m *member) say() {
 func (m *member) Network(id string) (spec.Network, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.assigned.plane().Network(id)
+	return m.assigned.Plane().Network(id)
 }
-
-// aloneAfter is the silence of the managers after which a node replaces what ends itself:
-// longer than they take to elect another leader.
-const aloneAfter = 5 * time.Second
 
 // Alone implements runner.Node. A report whose answer was lost may have told a manager all
 // the same: what that one decided ends the task when it is heard of.
 func (m *member) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if t.Service == "" || m.assigned == nil || time.Since(m.answered) < aloneAfter+m.assigned.reportEvery()-reportInterval || m.acked[t.ID].State.Ended() {
+	if t.Service == "" || m.assigned == nil || time.Since(m.answered) < assignment.AloneAfter+m.assigned.ReportEvery()-assignment.ReportInterval || m.acked[t.ID].State.Ended() {
 		return 0, false
 	}
 	i := slices.IndexFunc(m.assigned.Services, func(s spec.Service) bool { return s.ID == t.Service })
@@ -513,16 +528,8 @@ func (m *member) Wired(ctx context.Context, t spec.Task) error {
 
 // ---- reports ----
 
-// reportEvery returns the time between reports without news.
-func (a *assignment) reportEvery() time.Duration {
-	if a != nil && a.Large {
-		return reportInterval * control.ReportPace(len(a.Nodes))
-	}
-	return reportInterval
-}
-
 func (m *member) reportLoop() {
-	ticker := time.NewTicker(reportInterval)
+	ticker := time.NewTicker(assignment.ReportInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -531,7 +538,7 @@ func (m *member) reportLoop() {
 		case <-m.reportWake:
 		case <-ticker.C:
 		}
-		if m.large() && !sleep.Behind(m.ctx, reportInterval/2) {
+		if m.assignment().IsLarge() && !sleep.Behind(m.ctx, assignment.ReportInterval/2) {
 			return
 		}
 		select {
@@ -539,14 +546,14 @@ func (m *member) reportLoop() {
 		default:
 		}
 		m.mu.Lock()
-		ticker.Reset(m.assigned.reportEvery())
+		ticker.Reset(m.assigned.ReportEvery())
 		m.mu.Unlock()
 		if err := m.report(); err != nil && m.ctx.Err() == nil {
 			m.log.Debug("report failed", "error", err)
 			if apierr.Removed(err) {
 				m.evicted(err.Error())
 			}
-			sleep.For(m.ctx, m.patience(100*time.Millisecond))
+			sleep.For(m.ctx, m.assignment().Patience(100*time.Millisecond))
 			wake.Up(m.reportWake)
 		}
 	}
@@ -602,7 +609,7 @@ func (m *member) report() error {
 	for _, d := range dark {
 		req.DarkPeers = append(req.DarkPeers, d.id)
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.patience(reportTimeout))
+	ctx, cancel := context.WithTimeout(m.ctx, m.assignment().Patience(reportTimeout))
 	defer cancel()
 	resp, err := m.client.Report(ctx, connect.NewRequest(req))
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -16,15 +17,15 @@ func TestNodeAddrs(t *testing.T) {
 		Managers: []string{"192.0.2.1:2377", "manager.example:2377", "[2001:db8::1]:2377"}}
 	nodes := []spec.Node{{ID: "a", Addr: at("192.0.2.1")}, {ID: "b", Addr: at("192.0.2.2")}, {ID: "c", Addr: at("192.0.2.3")}}
 	for name, c := range map[string]struct {
-		assigned *assignment
+		assigned *assignment.Assignment
 		want     string
 	}{
 		"just started": {nil, "[192.0.2.1 192.0.2.3]"},
-		"just joined":  {&assignment{}, "[192.0.2.1 192.0.2.3]"},
+		"just joined":  {&assignment.Assignment{}, "[192.0.2.1 192.0.2.3]"},
 		"a large cluster, and no network in common": {
-			&assignment{Assignment: dataplane.Assignment{Large: true, Nodes: nodes}}, "[192.0.2.1 192.0.2.2 192.0.2.3]"},
+			&assignment.Assignment{Assignment: dataplane.Assignment{Large: true, Nodes: nodes}}, "[192.0.2.1 192.0.2.2 192.0.2.3]"},
 		"another address for the data path": {
-			&assignment{Assignment: dataplane.Assignment{Nodes: []spec.Node{{ID: "b", Addr: at("192.0.2.2"), DataPathAddr: at("10.0.0.2")}}}},
+			&assignment.Assignment{Assignment: dataplane.Assignment{Nodes: []spec.Node{{ID: "b", Addr: at("192.0.2.2"), DataPathAddr: at("10.0.0.2")}}}},
 			"[10.0.0.2 192.0.2.1 192.0.2.2 192.0.2.3]"},
 	} {
 		m := &member{ident: self, assigned: c.assigned}

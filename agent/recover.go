@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -170,7 +171,7 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 		if err := certify(creds, root, ident, st.Index()); err != nil {
 			return err
 		}
-		m.assigned = &assignment{Trust: toTrust(control.TrustInfo(tr))}
+		m.assigned = &assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))}
 		if err := errors.Join(creds.Save(peer.Path(a.cfg.DataDir)), ident.save(a.cfg.DataDir)); err != nil {
 			return err
 		}
@@ -209,26 +210,12 @@ func (m *member) awaitNoLeader(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return apierr.Precondition("the cluster has a leader (%s), so it needs no recovery: remove lost managers with 'shoal node rm --force'", m.nodeName(m.leader()))
+			return apierr.Precondition("the cluster has a leader (%s), so it needs no recovery: remove lost managers with 'shoal node rm --force'", m.assignment().NodeName(m.leader()))
 		}
 		if !sleep.For(ctx, 50*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
-}
-
-// nodeName is the name of a node as this one knows it, or its ID.
-func (m *member) nodeName(id string) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned != nil {
-		for _, n := range m.assigned.Nodes {
-			if n.ID == id {
-				return n.Name
-			}
-		}
-	}
-	return id
 }
 
 // remake stops this node's manager, has its store replaced, and starts it again. It

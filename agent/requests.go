@@ -65,9 +65,7 @@ func (m *member) saveRequests() {
 
 // countRequests reads the counters of one service, or of all if service is empty.
 func (m *member) countRequests(service string, at time.Time) {
-	m.mu.Lock()
-	a := m.assigned
-	m.mu.Unlock()
+	a := m.assignment()
 	if a == nil {
 		return
 	}

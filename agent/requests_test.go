@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -28,7 +29,7 @@ func TestRequestsAcrossRestarts(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, c := range []struct{ kernel, want uint64 }{{1000, 0}, {1007, 7}, {1010, 10}} {
-		m := &member{ctx: ended, log: slog.New(slog.DiscardHandler), assigned: &assignment{},
+		m := &member{ctx: ended, log: slog.New(slog.DiscardHandler), assigned: &assignment.Assignment{},
 			cfg: Config{Requests: acceptedSoFar(c.kernel), RequestsFile: file}}
 		m.assigned.Tasks = []spec.Task{replica}
 		m.startRequests()

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/internal/filled"
 )
 
@@ -12,7 +13,7 @@ import (
 // version of before.
 func TestFilesRoundTrip(t *testing.T) {
 	id := filled.Value[identity]()
-	a := filled.Value[assignment]()
+	a := filled.Value[assignment.Assignment]()
 	a.Nodes[0].ID = id.NodeID
 	b, err := new(assignmentEncoder).encode(&a, &id)
 	if err != nil {
@@ -35,7 +36,7 @@ func TestFilesRoundTrip(t *testing.T) {
 	if d := filled.Differ(id, back); d != "" {
 		t.Errorf("identity%s", d)
 	}
-	for what, v := range map[string]any{"identity": &identity{}, "assignment": &assignment{}} {
+	for what, v := range map[string]any{"identity": &identity{}, "assignment": &assignment.Assignment{}} {
 		if err := json.Unmarshal([]byte(`{"of_the_future":{"a":[1]}}`), v); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}

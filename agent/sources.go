@@ -13,24 +13,6 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// assignment is what the managers last assigned to this node. It is also the format of the
-// cache on disk.
-type assignment struct {
-	dataplane.Assignment
-	Trust *trust `json:"trust,omitempty"` // nil: unchanged. Known from init or join on, while Index is still 0
-}
-
-// plane returns the part that the data plane uses.
-func (a *assignment) plane() *dataplane.Assignment {
-	if a == nil {
-		return nil
-	}
-	return &a.Assignment
-}
-
-// known reports whether the managers have assigned anything.
-func (a *assignment) known() bool { return a.plane().Known() }
-
 // sources implements dataplane.Sources.
 type sources struct{ *member }
 
@@ -44,7 +26,7 @@ func (m sources) Here() dataplane.Here {
 		m.say()
 		m.publishMu.Unlock()
 	}
-	port, keys := m.cfg.EncryptionPort, m.encryption()
+	port, keys := m.cfg.EncryptionPort, m.assignment().Encryption()
 	if m.encrypts.check(m.cfg, keys.On(), time.Now()) != nil {
 		port = 0
 	}
@@ -60,7 +42,7 @@ func (m sources) Here() dataplane.Here {
 func (m sources) Assigned() *dataplane.Assignment {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.assigned.plane()
+	return m.assigned.Plane()
 }
 
 // Claims implements dataplane.Sources.

@@ -3,7 +3,6 @@ package agent
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,38 +12,15 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/wake"
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// trust is what the managers told this node of the cluster's authority. It is
-// part of the cached assignment.
-type trust struct {
-	Signs  string            `json:"signs"` // digest of the root that signs
-	Roots  [][]byte          `json:"roots"`
-	Gossip []state.GossipKey `json:"gossip,omitempty"`
-	// Encryption tells which keys encrypted networks use.
-	Encryption spec.Encryption `json:"encryption,omitzero"`
-}
-
-func toTrust(t *shoalv1.Trust) *trust {
-	if t == nil {
-		return nil
-	}
-	out := &trust{Signs: t.Signs, Roots: t.Roots, Encryption: api.ToEncryption(t.Encryption)}
-	for _, k := range t.GossipKeys {
-		out.Gossip = append(out.Gossip, state.GossipKey{Generation: k.Generation, Key: k.Key, Primary: k.Primary})
-	}
-	return out
-}
 
 // errOldData is what an agent says of a data directory whose cluster had no
 // certificates yet. Nothing in it is changed: the version that wrote it can go on.
@@ -118,10 +94,10 @@ func sameFiles(a, b string) bool {
 type nodeList struct {
 	index uint64
 	roles map[string]string
-	of    *assignment
+	of    *assignment.Assignment
 }
 
-func listOf(a *assignment) *nodeList {
+func listOf(a *assignment.Assignment) *nodeList {
 	l := &nodeList{index: a.Index, of: a, roles: make(map[string]string, len(a.Nodes))}
 	for _, n := range a.Nodes {
 		l.roles[n.ID] = n.Role
@@ -144,8 +120,8 @@ func (m *member) standing(id string) (role string, index uint64) {
 }
 
 // takeNodes takes up the node list and the authority of an assignment.
-func (m *member) takeNodes(a *assignment) {
-	if l := m.nodes.Load(); l != nil && a.SameNodes(l.of.plane()) {
+func (m *member) takeNodes(a *assignment.Assignment) {
+	if l := m.nodes.Load(); l != nil && a.SameNodes(l.of.Plane()) {
 		m.nodes.Store(&nodeList{index: a.Index, of: a, roles: l.roles})
 	} else {
 		m.nodes.Store(listOf(a))
@@ -444,25 +420,4 @@ func (m *member) keepLock() error {
 	}
 	m.log.Info("unlock key changed", "generation", now)
 	return nil
-}
-
-// gossipKeys is the keyring that the managers told of last. A node that has none
-// (its cached assignment is gone) takes part with one that nobody else has, which
-// is to say in silence, until they tell it again.
-func (m *member) gossipKeys() gossip.Keyring {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned != nil && m.assigned.Trust != nil && len(m.assigned.Trust.Gossip) > 0 {
-		var ring gossip.Keyring
-		for _, k := range m.assigned.Trust.Gossip {
-			ring.Keys = append(ring.Keys, gossip.Key{ID: uint32(k.Generation), Secret: k.Key})
-			if k.Primary {
-				ring.Use = uint32(k.Generation)
-			}
-		}
-		return ring
-	}
-	secret := make([]byte, gossip.KeySize)
-	_, _ = rand.Read(secret) // never fails
-	return gossip.Keyring{Keys: []gossip.Key{{Secret: secret}}}
 }

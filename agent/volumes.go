@@ -78,10 +78,8 @@ func newMover(a *nodeAPI, m *member) *mover.Mover {
 			return err
 		},
 		Checkpoint: func() {
-			m.mu.Lock()
-			now := m.assigned
-			m.mu.Unlock()
-			if now.known() {
+			now := m.assignment()
+			if now.Known() {
 				m.saveAssignment(now)
 			}
 		},

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -29,7 +29,7 @@ func encodeTask(t spec.Task, asked *spec.TaskSpec) []byte {
 // Run adopts the tasks that an earlier agent left, and then passes the runtime's events on to the runners, until
 // ctx ends. self is this node's ID. assigned returns its newest assignment, or nil, and whether the managers have
 // sent it since the agent started.
-func (m *Tasks) Run(ctx context.Context, self string, assigned func() (a *dataplane.Assignment, fresh bool)) {
+func (m *Tasks) Run(ctx context.Context, self string, assigned func() (a *assignment.Assignment, fresh bool)) {
 	events := m.rt.Events(ctx)
 	for ctx.Err() == nil {
 		var known []spec.Task

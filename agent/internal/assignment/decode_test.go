@@ -1,4 +1,4 @@
-package agent
+package assignment
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ func TestDeltas(t *testing.T) {
 		return &shoalv1.Task{Id: id, Name: id, Version: version, Status: &shoalv1.TaskStatus{State: "running"}}
 	}
 	node := func(id, addr string) *shoalv1.NodeInfo { return &shoalv1.NodeInfo{Id: id, Name: id, Addr: addr} }
-	text := func(a *assignment) (s string) {
+	text := func(a *Assignment) (s string) {
 		for _, t := range a.Tasks {
 			s += fmt.Sprintf("%s:%d ", t.ID, t.Version)
 		}
@@ -24,11 +24,11 @@ func TestDeltas(t *testing.T) {
 		return s
 	}
 	first := &shoalv1.AssignmentsResponse{Index: 7, Tasks: []*shoalv1.Task{task("a", 1), task("c", 2), task("d", 3)}, Nodes: []*shoalv1.NodeInfo{node("n", "10.0.0.1")}}
-	a, err := toAssignment(first, nil)
+	a, err := Decode(first, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := toAssignment(&shoalv1.AssignmentsResponse{Index: 9, Since: 7, Tasks: []*shoalv1.Task{task("b", 8), task("d", 9)}, Gone: []string{"c", "never"}}, a)
+	b, err := Decode(&shoalv1.AssignmentsResponse{Index: 9, Since: 7, Tasks: []*shoalv1.Task{task("b", 8), task("d", 9)}, Gone: []string{"c", "never"}}, a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,15 +42,15 @@ func TestDeltas(t *testing.T) {
 		t.Error("nodes that did not change were copied")
 	}
 	// Gone and come again within one message.
-	c, err := toAssignment(&shoalv1.AssignmentsResponse{Index: 11, Since: 9, Nodes: []*shoalv1.NodeInfo{node("n", "10.0.0.2")}, Gone: []string{"n", "a"}}, b)
+	c, err := Decode(&shoalv1.AssignmentsResponse{Index: 11, Since: 9, Nodes: []*shoalv1.NodeInfo{node("n", "10.0.0.2")}, Gone: []string{"n", "a"}}, b)
 	if err != nil || text(c) != "b:8 d:9 n@10.0.0.2 " {
 		t.Errorf("%v, %v", c, err)
 	}
-	if d, err := toAssignment(first, c); err != nil || text(d) != text(a) {
+	if d, err := Decode(first, c); err != nil || text(d) != text(a) {
 		t.Errorf("a whole one after others: %v, %v", d, err)
 	}
-	for _, before := range []*assignment{nil, a} {
-		if _, err := toAssignment(&shoalv1.AssignmentsResponse{Index: 12, Since: 11}, before); err == nil || !strings.Contains(err.Error(), "since index 11") {
+	for _, before := range []*Assignment{nil, a} {
+		if _, err := Decode(&shoalv1.AssignmentsResponse{Index: 12, Since: 11}, before); err == nil || !strings.Contains(err.Error(), "since index 11") {
 			t.Errorf("what builds on an index that was never told: %v", err)
 		}
 	}
