@@ -14,6 +14,9 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/disk"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -25,7 +28,7 @@ import (
 type Agent struct {
 	cfg     Config
 	log     *slog.Logger
-	lock    *dirLock
+	lock    *disk.DirLock
 	evict   chan string
 	metrics *metrics
 	lending chan struct{} // holds one for each part of an image that is being sent to a node
@@ -33,7 +36,7 @@ type Agent struct {
 	mu      sync.Mutex   // held over init, join and leave
 	memberR sync.RWMutex // guards what follows, which only the holder of mu changes
 	member  *member      // nil: in no cluster
-	ident   *identity
+	ident   *identity.Identity
 	unfit   error // why there is no member though ident names a cluster
 	// startErr is why the member does not start yet; nil: it runs, or nothing has failed.
 	startErr error
@@ -47,11 +50,11 @@ func New(cfg Config) (*Agent, error) {
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	lock, err := lockDir(cfg.DataDir)
+	lock, err := disk.LockDir(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	ident, err := loadIdentity(cfg.DataDir, cfg.NodeName, hostName, cfg.Log)
+	ident, err := identity.Load(cfg.DataDir, cfg.NodeName, hostName, cache.Spare(cfg.DataDir), cfg.Log)
 	var unfit error
 	if err != nil && ident != nil {
 		// It runs on, so that a person who asks it is told, and the node can leave.
@@ -181,7 +184,7 @@ func (a *Agent) resume(ctx context.Context) error {
 		a.log.Error("can't start this node's cluster services", "error", a.unfit)
 		return nil
 	}
-	creds, err := loadCredentials(a.cfg.DataDir, a.ident, a.log)
+	creds, err := identity.LoadCredentials(a.cfg.DataDir, a.ident, a.log)
 	if err != nil {
 		// It runs on, so that the node can leave.
 		a.log.Error("can't start this node's cluster services", "error", err)
@@ -253,13 +256,13 @@ func (a *Agent) setStartError(err error) {
 	a.memberR.Unlock()
 }
 
-func (a *Agent) identity() *identity {
+func (a *Agent) identity() *identity.Identity {
 	a.memberR.RLock()
 	defer a.memberR.RUnlock()
 	return a.ident
 }
 
-func (a *Agent) setIdentity(id *identity) {
+func (a *Agent) setIdentity(id *identity.Identity) {
 	a.memberR.Lock()
 	a.ident, a.unfit = id, nil
 	a.memberR.Unlock()

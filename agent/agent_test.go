@@ -344,37 +344,6 @@ func TestStrays(t *testing.T) {
 	}
 }
 
-// TestLockDir: one agent has a data directory, whatever the disk makes of the file that
-// says so.
-func TestLockDir(t *testing.T) {
-	for name, prepare := range map[string]func(path string) error{
-		"ordinary":         func(string) error { return nil },
-		"a directory":      func(p string) error { return os.Mkdir(p, 0o700) },
-		"a dangling link":  func(p string) error { return os.Symlink("/nowhere/at/all", p) },
-		"of one that died": func(p string) error { return os.WriteFile(p, []byte("4711\n"), 0o600) },
-	} {
-		dir := t.TempDir()
-		if err := prepare(filepath.Join(dir, "lock")); err != nil {
-			t.Fatal(err)
-		}
-		l, err := lockDir(dir)
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
-		if _, err := lockDir(dir); err == nil || !strings.Contains(err.Error(), "in use by the agent with pid") {
-			t.Errorf("%s: a second agent: %v", name, err)
-		}
-		l.Close()
-		l, err = lockDir(dir)
-		if err != nil {
-			t.Errorf("%s: the next agent: %v", name, err)
-			continue
-		}
-		l.Close()
-	}
-}
-
 // TestEnter: who looks at a node in no cluster, as each agent does that starts, is no
 // reason to refuse an init; another init is.
 func TestEnter(t *testing.T) {

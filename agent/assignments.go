@@ -40,7 +40,7 @@ func (m *member) assign(a *assignment.Assignment) {
 	m.assigned, m.fresh = a, true
 	m.mu.Unlock()
 	m.takeNodes(a)
-	wake.Up(m.saveWake)
+	m.cache.Changed()
 	m.trustGossip()
 	if relisted {
 		m.joinKnown()
@@ -104,4 +104,19 @@ func (m *member) joinKnown() {
 		m.ident.Managers = managers
 		save = true
 	}
+}
+
+// loadAssignment starts from the cached assignment, so that the node works while no manager is up.
+func (m *member) loadAssignment() {
+	if m.assignment() != nil {
+		return // by init or join just now: the first assignment is to come
+	}
+	a := m.cache.Load()
+	if a == nil {
+		return
+	}
+	m.mu.Lock()
+	m.assigned = a
+	m.mu.Unlock()
+	m.nodes.Store(listOf(a))
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/flows"
@@ -243,3 +244,7 @@ func (c Config) validateAddr(flag, addr, example string) error {
 	}
 	return nil
 }
+
+// OwnAddr reports whether an interface of this machine has an address. It is true if the
+// interfaces can't be listed.
+func OwnAddr(a netip.Addr) bool { return identity.OwnAddr(a) }

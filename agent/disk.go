@@ -48,7 +48,7 @@ func (m *member) diskFaults() []fault {
 		add("disk", g.DiskErr(), hint)
 	}
 	add("disk", m.kept.err(), hint)
-	add("assignment", m.cacheFault(), "tasks and network stay unchanged until a manager responds: start the agents of most managers")
+	add("assignment", m.cache.Fault(), "tasks and network stay unchanged until a manager responds: start the agents of most managers")
 	add("disk", room(m.cfg.DataDir), "free some space, for example with 'shoal image prune -a'; until then output of tasks is lost")
 	return out
 }
@@ -123,10 +123,7 @@ func (m *member) keepFiles() {
 			continue
 		}
 		m.saveIdentity()
-		a := m.assignment()
-		if a.Known() {
-			m.saveAssignment(a)
-		}
+		m.cache.Save()
 	}
 }
 
@@ -139,5 +136,5 @@ func (m *member) saveIdentity() {
 	m.mu.Lock()
 	id := *m.ident
 	m.mu.Unlock()
-	m.kept.note("node identity", id.save(m.cfg.DataDir))
+	m.kept.note("node identity", id.Save(m.cfg.DataDir))
 }

@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/overlay"
@@ -72,8 +73,8 @@ func (a *Agent) doctor(ctx context.Context, lists bool) *shoalv1.DoctorResponse 
 		a.memberR.RLock()
 		unfit := a.unfit
 		a.memberR.RUnlock()
-		var lost *lostIdentity
-		var newer *newerIdentity
+		var lost *identity.LostError
+		var newer *identity.NewerError
 		if errors.As(unfit, &lost) || errors.As(unfit, &newer) {
 			check("identity", "error", unfit.Error(), "")
 		} else if unfit != nil {

@@ -13,6 +13,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/durable"
@@ -39,18 +41,18 @@ func (a *Agent) enter(ctx context.Context) error {
 }
 
 // newIdentity is this node's identity in a cluster it is about to enter.
-func (a *Agent) newIdentity(addrs addrFlags, role string) (*identity, error) {
+func (a *Agent) newIdentity(addrs identity.AddrFlags, role string) (*identity.Identity, error) {
 	// Only now: a node that is in a cluster may be called so from before.
 	if err := spec.ValidateNewName("node", a.ident.Name); err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%w: start the agent with another --node-name", err))
 	}
-	if addrs.advertise == "" {
-		addrs.advertise = a.cfg.AdvertiseAddr
+	if addrs.Advertise == "" {
+		addrs.Advertise = a.cfg.AdvertiseAddr
 	}
 	// A new ID, because machines that were made from one disk image have the same.
-	id := &identity{Format: identityFormat, NodeID: spec.NewID(), Name: a.ident.Name, Role: role,
+	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: a.ident.Name, Role: role,
 		ControlPort: a.cfg.ControlPort, GossipPort: a.cfg.GossipPort}
-	if err := id.addresses(addrs); err != nil {
+	if err := id.SetAddrs(addrs); err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
 	if err := a.removeClusterFiles(); err != nil {
@@ -61,8 +63,8 @@ func (a *Agent) newIdentity(addrs addrFlags, role string) (*identity, error) {
 
 // checkPorts tries the ports that are opened only once the managers know of
 // this node, so that a taken one leaves nothing half-made.
-func (a *Agent) checkPorts(id *identity) error {
-	gossip := netip.AddrPortFrom(id.listen(), uint16(id.GossipPort))
+func (a *Agent) checkPorts(id *identity.Identity) error {
+	gossip := netip.AddrPortFrom(id.Listen(), uint16(id.GossipPort))
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(gossip))
 	if err != nil {
 		return connect.NewError(connect.CodeFailedPrecondition, listen.Explain("gossip", "tcp", gossip, "--gossip-port", err))
@@ -72,7 +74,7 @@ func (a *Agent) checkPorts(id *identity) error {
 		return connect.NewError(connect.CodeFailedPrecondition, err)
 	}
 	if p := id.Cluster.DataPathPort; p != 0 {
-		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(id.dataPath(), uint16(p)), listen.DataPathPortFlag); err != nil {
+		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(id.DataPath(), uint16(p)), listen.DataPathPortFlag); err != nil {
 			return connect.NewError(connect.CodeFailedPrecondition, err)
 		}
 	}
@@ -80,7 +82,7 @@ func (a *Agent) checkPorts(id *identity) error {
 }
 
 // newMember is a member that tells this agent of its end and counts in its metrics.
-func (a *Agent) newMember(ident *identity, creds *peer.Credentials) (*member, error) {
+func (a *Agent) newMember(ident *identity.Identity, creds *peer.Credentials) (*member, error) {
 	m, err := newMember(a.cfg, ident, creds, a.log)
 	if err != nil {
 		return nil, err
@@ -101,9 +103,9 @@ func (a *Agent) abandon(m *member) {
 func (a *Agent) forget() error {
 	errs := []error{a.cfg.Cleanup(), a.removeClusterFiles()}
 	// A new ID: the old one is of the old cluster.
-	id := &identity{Format: identityFormat, NodeID: spec.NewID(), Name: a.ident.Name}
+	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: a.ident.Name}
 	a.setIdentity(id)
-	errs = append(errs, id.save(a.cfg.DataDir))
+	errs = append(errs, id.Save(a.cfg.DataDir))
 	return errors.Join(errs...)
 }
 
@@ -111,7 +113,7 @@ func (a *Agent) forget() error {
 // that was left, or of an init or join that was cut short by the agent's death.
 func (a *Agent) removeClusterFiles() error {
 	errs := []error{durable.RemoveTwice(peer.Path(a.cfg.DataDir))}
-	for _, p := range []string{control.MarkPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), assignmentPath(a.cfg.DataDir), givenPath(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), control.LockPath(a.cfg.DataDir)} {
+	for _, p := range []string{control.MarkPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), cache.Path(a.cfg.DataDir), givenPath(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), control.LockPath(a.cfg.DataDir)} {
 		errs = append(errs, os.RemoveAll(p))
 	}
 	return errors.Join(errs...)

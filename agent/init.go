@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -55,7 +56,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		}
 		cluster.Pools = append(cluster.Pools, pfx)
 	}
-	ident, err := a.newIdentity(addrFlags{advertise: r.AdvertiseAddr, listen: r.ListenAddr, dataPath: r.DataPathAddr}, spec.RoleManager)
+	ident, err := a.newIdentity(identity.AddrFlags{Advertise: r.AdvertiseAddr, Listen: r.ListenAddr, DataPath: r.DataPathAddr}, spec.RoleManager)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	}
 	creds, err := peer.NewCredentials()
 	if err == nil {
-		err = certify(creds, root, ident, 1)
+		err = identity.Certify(creds, root, ident, 1)
 	}
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
@@ -101,7 +102,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
 			return err
 		}
-		if err := ident.save(a.cfg.DataDir); err != nil {
+		if err := ident.Save(a.cfg.DataDir); err != nil {
 			return err
 		}
 		return m.start()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -52,7 +53,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	ident, err := a.newIdentity(addrFlags{advertise: r.AdvertiseAddr, listen: r.ListenAddr, dataPath: r.DataPathAddr, v6: at.Addr().Is6()}, r.Role)
+	ident, err := a.newIdentity(identity.AddrFlags{Advertise: r.AdvertiseAddr, Listen: r.ListenAddr, DataPath: r.DataPathAddr, V6: at.Addr().Is6()}, r.Role)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		if ident.Number == 0 {
 			return fmt.Errorf("the manager's answer has no node number")
 		}
-		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(ident.dataPath(), uint16(ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
+		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(ident.DataPath(), uint16(ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
 			return err
 		}
 		ident.Managers = []string{remote}
@@ -127,7 +128,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
 			return err
 		}
-		if err := ident.save(a.cfg.DataDir); err != nil {
+		if err := ident.Save(a.cfg.DataDir); err != nil {
 			return err
 		}
 		var mgr *control.Manager

@@ -23,6 +23,8 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
@@ -53,7 +55,7 @@ const (
 // member is the node's life in one cluster.
 type member struct {
 	cfg   Config
-	ident *identity // written by the member's owner only
+	ident *identity.Identity // written by the member's owner only
 	log   *slog.Logger
 
 	listener *net.TCPListener // control port
@@ -78,7 +80,7 @@ type member struct {
 	reportWake chan struct{} // size 1
 	assignWake chan struct{} // size 1
 	certWake   chan struct{} // size 1
-	saveWake   chan struct{} // size 1
+	cache      *cache.File
 	paths      *paths
 	listeners  findings.Watch
 	claims     *claims
@@ -98,9 +100,8 @@ type member struct {
 	renewed  *shoalv1.RenewCertificateResponse // by what the managers said; nil: that is done with
 	leftover bool                              // what it had as a manager is to be removed still
 
-	saveMu  sync.Mutex // one writer of each file at a time
-	encoder assignmentEncoder
-	kept    kept
+	saveMu sync.Mutex // one writer of each file at a time
+	kept   kept
 
 	directory directory
 
@@ -117,7 +118,6 @@ type member struct {
 	assigned   *assignment.Assignment
 	fresh      bool  // assigned came from the managers since the start
 	halting    bool  // its machine goes down
-	cacheErr   error // why what they said before it is not known; nil: it is
 	certErr    error // why the certificate or the role is not as it should be; nil: it is
 	acked      map[string]spec.TaskStatus
 	began      time.Time // when the agent started
@@ -126,21 +126,25 @@ type member struct {
 }
 
 // newMember opens the control port. Nothing is started.
-func newMember(cfg Config, ident *identity, creds *peer.Credentials, log *slog.Logger) (*member, error) {
-	addr := netip.AddrPortFrom(ident.listen(), uint16(ident.ControlPort))
+func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, log *slog.Logger) (*member, error) {
+	addr := netip.AddrPortFrom(ident.Listen(), uint16(ident.ControlPort))
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(addr))
 	if err != nil {
 		return nil, listen.Explain("control", "tcp", addr, "--control-port", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel,
-		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), saveWake: make(chan struct{}, 1), paths: newPaths(), claims: newClaims(ident.NodeID, log), acked: map[string]spec.TaskStatus{}}
+		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), paths: newPaths(), claims: newClaims(ident.NodeID, log), acked: map[string]spec.TaskStatus{}}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
 	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: patience, Log: log})
 	m.byID = m.peer.NodesBy(m.controlAddr)
 	m.kept.log = log
+	m.cache = cache.New(cache.Config{
+		DataDir: cfg.DataDir, Self: m.self, Latest: m.latest, Log: log,
+		Saved: func(err error) { m.kept.note("assignment", err) },
+	})
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Sockets: cfg.Sockets, Policy: cfg.Policy,
 		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.passed(plane, p); m.observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
@@ -254,6 +258,13 @@ func (m *member) reportAll() {
 	wake.Up(m.reportWake)
 }
 
+// self returns who this node is now.
+func (m *member) self() identity.Identity {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return *m.ident
+}
+
 // role is this node's, which the managers may change.
 func (m *member) role() string {
 	m.mu.Lock()
@@ -279,7 +290,7 @@ func (m *member) node(role string) spec.Node {
 func (m *member) asNode(role string) spec.Node {
 	id := m.ident
 	return spec.Node{ID: id.NodeID, Name: id.Name, Number: id.Number, Role: role, Availability: spec.AvailabilityActive,
-		Addr: id.Addr, ListenAddr: id.ListenAddr, DataPathAddr: id.reached(), ControlPort: id.ControlPort, GossipPort: id.GossipPort, DataPath: m.cfg.VIP.Name(), Platform: platform,
+		Addr: id.Addr, ListenAddr: id.ListenAddr, DataPathAddr: id.Reached(), ControlPort: id.ControlPort, GossipPort: id.GossipPort, DataPath: m.cfg.VIP.Name(), Platform: platform,
 		Level: state.Level, Build: m.cfg.Version}
 }
 
@@ -289,7 +300,7 @@ func (m *member) start() error {
 	m.loadGiven()
 	g, err := gossip.Open(gossip.Config{
 		NodeID: m.ident.NodeID, Name: m.ident.Name, Number: m.ident.Number, Role: m.ident.Role, Cluster: m.ident.Cluster.ID,
-		Addr: m.ident.Addr, Bind: m.ident.listen(), Port: m.ident.GossipPort, ControlPort: m.ident.ControlPort, DataDir: m.cfg.DataDir, Log: m.log,
+		Addr: m.ident.Addr, Bind: m.ident.Listen(), Port: m.ident.GossipPort, ControlPort: m.ident.ControlPort, DataDir: m.cfg.DataDir, Log: m.log,
 		Tuning: m.cfg.Gossip, Present: present, Keys: m.assignment().GossipKeys(), Signer: m.creds.Signer(),
 	})
 	if err != nil {
@@ -301,7 +312,7 @@ func (m *member) start() error {
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
 	examiner, _ := m.cfg.Tracer.(trace.Examiner)
 	m.tasks = runner.New(runner.Config{
-		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.dataPath(),
+		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.DataPath(),
 		Search: m.cfg.SearchDomains, Count: m.countTask, Poll: m.cfg.Poll, Examiner: examiner,
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
@@ -325,7 +336,7 @@ func (m *member) start() error {
 		Answered: m.answer, Opened: m.reportAll, Take: m.assign, Evicted: m.evicted, Log: m.log,
 	}
 	m.wg.Go(func() { stream.Run(m.ctx) })
-	m.wg.Go(m.saveLoop)
+	m.wg.Go(func() { m.cache.Run(m.ctx) })
 	m.wg.Go(m.followLoop)
 	m.wg.Go(m.reportLoop)
 	m.wg.Go(m.certLoop)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -13,7 +14,7 @@ import (
 // Doctor's advice opens a port to these addresses, so a node that is left out stays cut off.
 func TestNodeAddrs(t *testing.T) {
 	at := netip.MustParseAddr
-	self := &identity{NodeID: "c", Addr: at("192.0.2.3"),
+	self := &identity.Identity{NodeID: "c", Addr: at("192.0.2.3"),
 		Managers: []string{"192.0.2.1:2377", "manager.example:2377", "[2001:db8::1]:2377"}}
 	nodes := []spec.Node{{ID: "a", Addr: at("192.0.2.1")}, {ID: "b", Addr: at("192.0.2.2")}, {ID: "c", Addr: at("192.0.2.3")}}
 	for name, c := range map[string]struct {

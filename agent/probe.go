@@ -30,7 +30,7 @@ func (a *nodeAPI) Probe(ctx context.Context, req *connect.Request[shoalv1.ProbeR
 
 // probePeer returns what is wrong with the path to a node; nil: nothing is known.
 func probePeer(ctx context.Context, m *member, p spec.Peer, encrypted bool) *findings.Finding {
-	self, other := fmt.Sprintf("%s (%s)", m.name(), m.ident.dataPath()), fmt.Sprintf("%s (%s)", p.Name, p.Addr)
+	self, other := fmt.Sprintf("%s (%s)", m.name(), m.ident.DataPath()), fmt.Sprintf("%s (%s)", p.Name, p.Addr)
 	// Echoes pass WireGuard only if all networks do. Otherwise they say nothing about its ports.
 	beside := encrypted && !m.ident.Cluster.Encrypt
 	if beside && m.cfg.Unheard != nil && slices.ContainsFunc(m.cfg.Unheard(), func(a netip.Addr) bool {

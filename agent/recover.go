@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -130,7 +131,7 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("the snapshot: %w", err))
 	}
-	ident, err := a.newIdentity(addrFlags{advertise: advertise}, spec.RoleManager)
+	ident, err := a.newIdentity(identity.AddrFlags{Advertise: advertise}, spec.RoleManager)
 	if err != nil {
 		return nil, err
 	}
@@ -168,11 +169,11 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 		}
 		ident.Number = n.Number
 		// Newer than every node list of before.
-		if err := certify(creds, root, ident, st.Index()); err != nil {
+		if err := identity.Certify(creds, root, ident, st.Index()); err != nil {
 			return err
 		}
 		m.assigned = &assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))}
-		if err := errors.Join(creds.Save(peer.Path(a.cfg.DataDir)), ident.save(a.cfg.DataDir)); err != nil {
+		if err := errors.Join(creds.Save(peer.Path(a.cfg.DataDir)), ident.Save(a.cfg.DataDir)); err != nil {
 			return err
 		}
 		m.serve(a.handler(false))

@@ -31,7 +31,7 @@ func (m sources) Here() dataplane.Here {
 		port = 0
 	}
 	return dataplane.Here{
-		Underlay:   spec.Underlay{Addr: m.ident.dataPath(), VXLANPort: m.ident.Cluster.DataPathPort, EncryptionPort: port},
+		Underlay:   spec.Underlay{Addr: m.ident.DataPath(), VXLANPort: m.ident.Cluster.DataPathPort, EncryptionPort: port},
 		Encryption: keys, EncryptAll: m.ident.Cluster.Encrypt,
 		Agent:     dataplane.AgentPorts(m.ident.ListenAddr, m.ident.ControlPort, m.ident.GossipPort),
 		Sandboxes: sandboxes, Adopted: adopted,

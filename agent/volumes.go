@@ -77,12 +77,7 @@ func newMover(a *nodeAPI, m *member) *mover.Mover {
 			_, err := a.cfg.Runtime.Prepare(ctx, runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}, func(string) {})
 			return err
 		},
-		Checkpoint: func() {
-			now := m.assignment()
-			if now.Known() {
-				m.saveAssignment(now)
-			}
-		},
+		Checkpoint: m.cache.Save,
 	})
 }
 

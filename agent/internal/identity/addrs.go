@@ -1,4 +1,4 @@
-package agent
+package identity
 
 import (
 	"fmt"
@@ -10,28 +10,28 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// addrFlags are the addresses that init and join are given: each an address or an
+// AddrFlags are the addresses that init and join are given: each an address or an
 // interface's name, with the control port or without; or nothing.
-type addrFlags struct {
-	advertise, listen, dataPath string
-	// v6 has the node advertise an IPv6 address, if it isn't told which: the manager that it
+type AddrFlags struct {
+	Advertise, Listen, DataPath string
+	// V6 has the node advertise an IPv6 address, if it isn't told which: the manager that it
 	// joins has one.
-	v6 bool
+	V6 bool
 }
 
-// addresses sets where the node is reached and where it listens. An advertised address
+// SetAddrs sets where the node is reached and where it listens. An advertised address
 // that no interface has is a NAT's, which leads to where the node listens.
-func (id *identity) addresses(f addrFlags) error {
+func (id *Identity) SetAddrs(f AddrFlags) error {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return fmt.Errorf("list this machine's addresses: %w", err)
 	}
-	for _, s := range []string{f.dataPath, f.listen, f.advertise} { // an interface's name means its address of the same family
+	for _, s := range []string{f.DataPath, f.Listen, f.Advertise} { // an interface's name means its address of the same family
 		if host, _, err := net.SplitHostPort(s); err == nil {
 			s = host
 		}
 		if a, err := spec.ParseAddr(s); err == nil && !a.IsUnspecified() {
-			f.v6 = a.Is6()
+			f.V6 = a.Is6()
 		}
 	}
 	mine := func(a netip.Addr) bool { return hasAddr(own, a) }
@@ -43,28 +43,28 @@ func (id *identity) addresses(f addrFlags) error {
 		if a, err := spec.ParseAddr(s); s == "" || err == nil && a.IsUnspecified() {
 			return netip.Addr{}, nil
 		}
-		a, err := advertiseAddr(s, f.v6)
+		a, err := advertiseAddr(s, f.V6)
 		if err == nil && !mine(a) {
 			err = fmt.Errorf("%s is not one of this machine's addresses: give one of its own with %s", a, flag)
 		}
 		return a, err
 	}
-	listen, err := bound("--listen-addr", f.listen)
+	listen, err := bound("--listen-addr", f.Listen)
 	if err != nil {
 		return err
 	}
-	dataPath, err := bound("--data-path-addr", f.dataPath)
+	dataPath, err := bound("--data-path-addr", f.DataPath)
 	if err != nil {
 		return err
 	}
-	advertise, err := withoutPort("--advertise-addr", f.advertise, id.ControlPort)
+	advertise, err := withoutPort("--advertise-addr", f.Advertise, id.ControlPort)
 	if err != nil {
 		return err
 	}
 	if advertise == "" && listen.IsValid() {
 		advertise = listen.String()
 	}
-	if id.Addr, err = advertiseAddr(advertise, f.v6); err != nil {
+	if id.Addr, err = advertiseAddr(advertise, f.V6); err != nil {
 		return err
 	}
 	if mine(id.Addr) && listen.IsValid() && listen != id.Addr {

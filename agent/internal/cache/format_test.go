@@ -1,15 +1,14 @@
-package agent
+package cache
 
 import (
 	"bytes"
 	"encoding/json"
-	"log/slog"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/spec"
@@ -21,8 +20,8 @@ func cached() *assignment.Assignment {
 		Tasks:    []spec.Task{{ID: "t1", Node: "n1", Desired: spec.DesiredRunning}}}, Trust: &assignment.Trust{Signs: "abc"}}
 }
 
-func self(cluster, node string) *identity {
-	return &identity{Format: identityFormat, NodeID: node, Name: "node1", Cluster: state.Cluster{ID: cluster}}
+func self(cluster, node string) *identity.Identity {
+	return &identity.Identity{Format: identity.Format, NodeID: node, Name: "node1", Cluster: state.Cluster{ID: cluster}}
 }
 
 // TestCachedAssignment: only what was written for this node, whole, is known.
@@ -89,37 +88,6 @@ func TestCachedAssignment(t *testing.T) {
 	}
 }
 
-// TestUnknownAssignment: a file that can't be believed leaves the node without an
-// assignment, and says so until the managers have said it again. What init and join
-// know before that, the keys, is no assignment either.
-func TestUnknownAssignment(t *testing.T) {
-	m := &member{cfg: Config{DataDir: t.TempDir()}, ident: &identity{NodeID: "n1", Cluster: state.Cluster{ID: "c1"}}, log: slog.New(slog.DiscardHandler)}
-	m.kept.log = m.log
-	m.loadAssignment()
-	if err := m.cacheFault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), "the file is missing") {
-		t.Errorf("no file: %+v, %v", m.assigned, err)
-	}
-	if err := os.WriteFile(m.assignmentPath(), []byte("{}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m.loadAssignment()
-	if err := m.cacheFault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), m.assignmentPath()) {
-		t.Errorf("{}: %+v, %v", m.assigned, err)
-	}
-	m.saveAssignment(cached())
-	m.loadAssignment()
-	if err := m.cacheFault(); err != nil || !m.assigned.Known() || m.nodes.Load() == nil {
-		t.Errorf("as it should be: %+v, %v", m.assigned, err)
-	}
-	m.assigned = &assignment.Assignment{Trust: &assignment.Trust{}}
-	if err := os.Remove(m.assignmentPath()); err != nil {
-		t.Fatal(err)
-	}
-	if m.loadAssignment(); m.cacheFault() != nil || m.assigned == nil || m.assigned.Known() {
-		t.Errorf("after init: %+v, %v", m.assigned, m.cacheFault())
-	}
-}
-
 func TestSavedNodesFollowChanges(t *testing.T) {
 	var e assignmentEncoder
 	var before *assignment.Assignment
@@ -133,7 +101,7 @@ func TestSavedNodesFollowChanges(t *testing.T) {
 		a.Index, a.Nodes = 1, nodes
 		a.Told(before.Plane())
 		before = a
-		b, err := e.encode(a, &identity{NodeID: "b"})
+		b, err := e.encode(a, &identity.Identity{NodeID: "b"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -157,7 +125,7 @@ func TestSavedKeysOfPartners(t *testing.T) {
 		a.Nodes[0].Role = spec.RoleManager
 		a.Told(before.Plane())
 		before = a
-		b, err := e.encode(a, &identity{NodeID: "b"})
+		b, err := e.encode(a, &identity.Identity{NodeID: "b"})
 		if err != nil {
 			t.Fatal(err)
 		}

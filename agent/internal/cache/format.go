@@ -1,18 +1,14 @@
-package agent
+package cache
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/checksum"
-	"github.com/shoalnet/shoal/internal/durable"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,7 +19,7 @@ type cachedAssignment struct {
 	Cluster string `json:"cluster,omitempty"`
 	Node    string `json:"node,omitempty"`
 	// Identity is the node's own, for the case that node.json and its copy are lost.
-	Identity *identity `json:"identity,omitempty"`
+	Identity *identity.Identity `json:"identity,omitempty"`
 	assignment.Assignment
 	// Sum is the last member of the object: the SHA-256, in hex, of the file as it
 	// would be without it. Versions of before neither write nor read it.
@@ -43,7 +39,7 @@ type encodedNode struct {
 	text    []byte
 }
 
-func (e *assignmentEncoder) encode(a *assignment.Assignment, id *identity) ([]byte, error) {
+func (e *assignmentEncoder) encode(a *assignment.Assignment, id *identity.Identity) ([]byte, error) {
 	// The outer field hides the assignment's own, and comes last.
 	b, err := json.Marshal(struct {
 		cachedAssignment
@@ -126,104 +122,4 @@ func parseCache(b []byte) (*cachedAssignment, error) {
 		c.Identity = nil
 	}
 	return c, nil
-}
-
-func assignmentPath(dataDir string) string { return filepath.Join(dataDir, "assignment.json") }
-
-func (m *member) assignmentPath() string { return assignmentPath(m.cfg.DataDir) }
-
-// loadAssignment takes what the managers said last, so that the node works
-// while none of them is up. Without it nothing is known, which is not to say that
-// there is nothing: what is there stays until the managers say it again.
-func (m *member) loadAssignment() {
-	m.mu.Lock()
-	cluster, node, entered := m.ident.Cluster.ID, m.ident.NodeID, m.assigned != nil
-	m.mu.Unlock()
-	if entered {
-		return // by init or join just now: the first assignment is to come
-	}
-	var a *assignment.Assignment
-	b, err := os.ReadFile(m.assignmentPath())
-	if errors.Is(err, os.ErrNotExist) {
-		err = errors.New("the file is missing")
-	} else if err == nil {
-		a, err = decodeAssignment(b, cluster, node)
-	}
-	if err != nil {
-		m.log.Warn("no valid cached assignment: keeping tasks and network unchanged until a manager responds", "file", m.assignmentPath(), "error", err)
-	}
-	m.mu.Lock()
-	m.assigned, m.cacheErr = a, err
-	m.mu.Unlock()
-	if a != nil {
-		m.nodes.Store(listOf(a))
-	}
-}
-
-// cacheFault tells that the node does not know what the managers said last.
-func (m *member) cacheFault() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.cacheErr == nil || m.fresh {
-		return nil
-	}
-	return fmt.Errorf("no valid cached assignment: %s: %w", m.assignmentPath(), m.cacheErr)
-}
-
-func (m *member) saveAssignment(a *assignment.Assignment) {
-	m.saveMu.Lock()
-	defer m.saveMu.Unlock()
-	m.mu.Lock()
-	id := *m.ident
-	m.mu.Unlock()
-	b, err := m.encoder.encode(a, &id)
-	if err == nil {
-		err = durable.WriteFile(m.assignmentPath(), b)
-	}
-	m.kept.note("assignment", err)
-}
-
-// saveEvery bounds how often the assignment is written: the file is whole each
-// time, and so its cost grows with what is there. It is only for the case that the
-// agent starts while no manager answers, and what is a moment old is as good then
-// as what is new, which the managers tell as soon as they are there.
-const saveEvery = 500 * time.Millisecond
-
-const (
-	savePerNode = 5 * time.Millisecond
-	saveLatest  = 5 * time.Second
-)
-
-// saveLoop keeps what the managers said last, soon after they said it; at the end,
-// what they said last of all.
-func (m *member) saveLoop() {
-	var saved *assignment.Assignment
-	save := func() {
-		a := m.assignment()
-		if a.Known() && a != saved {
-			m.saveAssignment(a)
-			saved = a
-		}
-	}
-	defer save()
-	m.mu.Lock()
-	if !m.fresh {
-		saved = m.assigned
-	}
-	m.mu.Unlock()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-m.saveWake:
-		}
-		// The file lists all nodes. In a large cluster it waits for the changes that follow.
-		if m.assignment().IsLarge() && saved != nil && !sleep.For(m.ctx, min(time.Duration(len(saved.Nodes))*savePerNode, saveLatest)) {
-			return
-		}
-		save()
-		if !sleep.For(m.ctx, saveEvery) {
-			return
-		}
-	}
 }

@@ -1,10 +1,11 @@
-package agent
+package cache
 
 import (
 	"encoding/json"
 	"testing"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/internal/filled"
 )
 
@@ -12,7 +13,7 @@ import (
 // and what a newer version keeps beside it is overlooked: a node may go back to the
 // version of before.
 func TestFilesRoundTrip(t *testing.T) {
-	id := filled.Value[identity]()
+	id := filled.Value[identity.Identity]()
 	a := filled.Value[assignment.Assignment]()
 	a.Nodes[0].ID = id.NodeID
 	b, err := new(assignmentEncoder).encode(&a, &id)
@@ -29,14 +30,14 @@ func TestFilesRoundTrip(t *testing.T) {
 	if b, err = json.Marshal(id); err != nil {
 		t.Fatal(err)
 	}
-	var back identity
+	var back identity.Identity
 	if err := json.Unmarshal(b, &back); err != nil {
 		t.Fatal(err)
 	}
 	if d := filled.Differ(id, back); d != "" {
 		t.Errorf("identity%s", d)
 	}
-	for what, v := range map[string]any{"identity": &identity{}, "assignment": &assignment.Assignment{}} {
+	for what, v := range map[string]any{"identity": &identity.Identity{}, "assignment": &assignment.Assignment{}} {
 		if err := json.Unmarshal([]byte(`{"of_the_future":{"a":[1]}}`), v); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}

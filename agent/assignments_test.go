@@ -1,0 +1,49 @@
+package agent
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// TestUnknownAssignment: a file that can't be believed leaves the node without an
+// assignment, and says so until the managers have said it again. What init and join
+// know before that, the keys, is no assignment either.
+func TestUnknownAssignment(t *testing.T) {
+	m := &member{cfg: Config{DataDir: t.TempDir()}, ident: &identity.Identity{NodeID: "n1", Cluster: state.Cluster{ID: "c1"}}, log: slog.New(slog.DiscardHandler)}
+	m.cache = cache.New(cache.Config{DataDir: m.cfg.DataDir, Self: m.self, Latest: m.latest, Saved: func(error) {}, Log: m.log})
+	path := cache.Path(m.cfg.DataDir)
+	m.loadAssignment()
+	if err := m.cache.Fault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), "the file is missing") {
+		t.Errorf("no file: %+v, %v", m.assigned, err)
+	}
+	if err := os.WriteFile(path, []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.loadAssignment()
+	if err := m.cache.Fault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), path) {
+		t.Errorf("{}: %+v, %v", m.assigned, err)
+	}
+	m.assigned = &assignment.Assignment{Assignment: dataplane.Assignment{Index: 7, Nodes: []spec.Node{{ID: "n1"}}}}
+	m.cache.Save()
+	m.assigned = nil
+	m.loadAssignment()
+	if err := m.cache.Fault(); err != nil || !m.assigned.Known() || m.nodes.Load() == nil {
+		t.Errorf("as it should be: %+v, %v", m.assigned, err)
+	}
+	m.assigned = &assignment.Assignment{Trust: &assignment.Trust{}}
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	if m.loadAssignment(); m.cache.Fault() != nil || m.assigned == nil || m.assigned.Known() {
+		t.Errorf("after init: %+v, %v", m.assigned, m.cache.Fault())
+	}
+}
