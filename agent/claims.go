@@ -20,6 +20,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/checksum"
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/durable"
@@ -508,9 +509,9 @@ func (m *member) askClaims(eps []spec.Endpoint) (no map[uint32]bool, err error) 
 }
 
 // doctorClaims is doctor's check.
-func (m *member) doctorClaims(check func(name, status, msg, hint string)) {
+func (m *member) doctorClaims(_ context.Context, node *doctor.Node, r *doctor.Report) {
 	names := map[string]string{}
-	if v := m.data.View(); v != nil {
+	if v := node.View(); v != nil {
 		for _, p := range v.Peers {
 			names[p.ID] = p.Name
 		}
@@ -526,6 +527,6 @@ func (m *member) doctorClaims(check func(name, status, msg, hint string)) {
 		return
 	}
 	slices.Sort(out)
-	check("endpoints", "error", "nodes announce addresses or replicas that the managers didn't assign to them, and these are ignored: "+strings.Join(out, ", "),
-		"if this continues, the node's key may be stolen: remove the node with 'shoal node rm --force'")
+	r.Add("endpoints", doctor.Error("nodes announce addresses or replicas that the managers didn't assign to them, and these are ignored: "+strings.Join(out, ", "),
+		"if this continues, the node's key may be stolen: remove the node with 'shoal node rm --force'"))
 }

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -69,7 +70,7 @@ func (a *nodeAPI) committer(ctx context.Context, id string) (runtime.Committer, 
 	if c, ok := m.cfg.Runtime.(runtime.Committer); ok {
 		return c, t, nil
 	}
-	return nil, t, connect.NewError(connect.CodeFailedPrecondition, errors.New(noContainers))
+	return nil, t, connect.NewError(connect.CodeFailedPrecondition, errors.New(images.NoContainers))
 }
 
 // changesSent are those of one message.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
@@ -137,4 +139,15 @@ func (m *member) saveIdentity() {
 	id := *m.ident
 	m.mu.Unlock()
 	m.kept.note("node identity", id.Save(m.cfg.DataDir))
+}
+
+// checkDisk reports what the node should remember and can't.
+func (m *member) checkDisk(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	faults := m.diskFaults()
+	for _, f := range faults {
+		r.Add(f.name, doctor.Error(f.message, f.hint))
+	}
+	if len(faults) == 0 {
+		r.Add("disk", doctor.OK("the agent's state is kept in "+n.DataDir))
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -81,7 +82,7 @@ func measureMTU(ctx context.Context, p sizeProber, peers []mtuPeer, overhead int
 }
 
 // mtuFindings reports nodes that long packets don't reach. devs are the interfaces that send to them.
-func mtuFindings(self string, devs []string, peers []mtuPeer) []finding {
+func mtuFindings(self string, devs []string, peers []mtuPeer) []doctor.Finding {
 	var short []string
 	least, most := 0, 0
 	for _, x := range peers {
@@ -96,18 +97,18 @@ func mtuFindings(self string, devs []string, peers []mtuPeer) []finding {
 		most = max(most, x.sizes[0])
 	}
 	if short == nil {
-		return []finding{{"ok", "packets of full length arrive", ""}}
+		return []doctor.Finding{doctor.OK("packets of full length arrive")}
 	}
 	var lower []string
 	for _, dev := range devs {
 		lower = append(lower, fmt.Sprintf("ip link set dev %s mtu %d", dev, least))
 	}
-	return []finding{{"error", fmt.Sprintf("the network between %s and %s drops packets longer than %d bytes, but the interfaces have an MTU of %d, so connections hang when they send much", self, strings.Join(short, ", "), least, most),
-		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; "))}}
+	return []doctor.Finding{doctor.Error(fmt.Sprintf("the network between %s and %s drops packets longer than %d bytes, but the interfaces have an MTU of %d, so connections hang when they send much", self, strings.Join(short, ", "), least, most),
+		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; ")))}
 }
 
 // doctorMTU sends long packets to the nodes that ask selects. It returns those that it tried.
-func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPeer, []finding) {
+func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPeer, []doctor.Finding) {
 	v := m.data.View()
 	if v == nil || m.cfg.OpenProber == nil || m.cfg.UnderlayMTU == nil {
 		return nil, nil
@@ -137,4 +138,10 @@ func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtu
 		devs = m.cfg.UnderlayDevices()
 	}
 	return peers, mtuFindings(m.name(), devs, peers)
+}
+
+// CheckMTU checks that packets of full length reach the other nodes.
+func (m *member) CheckMTU(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
+	_, sizes := m.doctorMTU(ctx, func(p spec.Peer) bool { return m.paths.works(p.ID) })
+	r.Add("mtu", sizes...)
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -94,18 +96,18 @@ func (m *member) encryptionText() (text string, ok bool) {
 }
 
 // doctorEncryption checks the node's WireGuard, and names the nodes that don't answer by it.
-func (m *member) doctorEncryption(check checkFunc) {
+func (m *member) doctorEncryption(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	text, ok := m.encryptionText()
 	switch {
 	case !ok && m.assignment().Encryption().On():
-		check("encryption", "warn", text, "")
+		r.Add("encryption", doctor.Warn(text, ""))
 		return
 	case m.cfg.Unheard == nil || !ok:
-		check("encryption", "ok", text, "")
+		r.Add("encryption", doctor.OK(text))
 		return
 	}
 	var silent []string
-	v := m.data.View()
+	v := n.View()
 	for _, a := range m.cfg.Unheard() {
 		number, _ := spec.EncryptedNode(a)
 		if v == nil {
@@ -118,12 +120,12 @@ func (m *member) doctorEncryption(check checkFunc) {
 		}
 	}
 	if len(silent) == 0 {
-		check("encryption", "ok", text, "")
+		r.Add("encryption", doctor.OK(text))
 		return
 	}
 	slices.Sort(silent)
-	check("encryption", "error", fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
-		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", m.cfg.EncryptionPort, m.cfg.EncryptionPort+1))
+	r.Add("encryption", doctor.Error(fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
+		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", m.cfg.EncryptionPort, m.cfg.EncryptionPort+1)))
 }
 
 // observed wakes the reports when the node has other keys: nobody can send to it before the

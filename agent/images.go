@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -28,21 +29,6 @@ const (
 	containersEvery = 5 * time.Second  // between looks at whether containers can run
 	imagesEvery     = 10 * time.Minute // between looks for images that nobody uses
 )
-
-// noContainers is said by an agent that was told to run none.
-const noContainers = "this agent was started without containers (--containerd '')"
-
-// containers tells whether tasks from images can run here: by what, or why not.
-func (a *Agent) containers(ctx context.Context) (bool, string) {
-	if a.cfg.Images == nil {
-		return false, noContainers
-	}
-	v, err := a.cfg.Images.Health(ctx)
-	if err != nil {
-		return false, err.Error()
-	}
-	return true, v
-}
 
 // imageKeeper watches what runs containers, and removes images that nobody uses.
 type imageKeeper struct {
@@ -70,7 +56,7 @@ func (m *member) imagesLoop() {
 		defer s.UseNodes(nil)
 	}
 	look := func() {
-		ok, why := (&Agent{cfg: m.cfg}).containers(m.ctx)
+		ok, why := images.Health(m.ctx, m.cfg.Images)
 		if ok {
 			why = ""
 		}
@@ -116,7 +102,7 @@ func (m *member) imagesLoop() {
 // imageStore is the node's, or an error for the caller.
 func (a *nodeAPI) imageStore() (runtime.Images, error) {
 	if a.cfg.Images == nil {
-		return nil, apierr.Precondition("%s", noContainers)
+		return nil, apierr.Precondition("%s", images.NoContainers)
 	}
 	return a.cfg.Images, nil
 }

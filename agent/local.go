@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -24,7 +25,7 @@ type localAPI struct{ *Agent }
 // Info tells who this node is.
 func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
 	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
-	resp.ContainersOk, resp.Containers = a.containers(ctx)
+	resp.ContainersOk, resp.Containers = images.Health(ctx, a.cfg.Images)
 	resp.Limits = cgroup.Supported().String()
 	if m := a.current(); m != nil {
 		resp.Cluster = m.ident.Cluster.ID

@@ -102,3 +102,15 @@ func (m *member) managerFault() error {
 }
 
 const lostHint = "it rejoins automatically when the other managers have a leader. If no manager has the cluster's state any more, run 'shoal snapshot restore', or 'shoal leave --force' and then 'shoal init' or 'shoal join'"
+
+// leader is the ID of the managers' leader as far as this node knows.
+func (m *member) leader() string {
+	m.mu.Lock()
+	mgr := m.manager
+	m.mu.Unlock()
+	if mgr == nil {
+		return ""
+	}
+	id, _ := mgr.Leader()
+	return id
+}

@@ -473,3 +473,9 @@ func (a *nodeAPI) Wait(ctx context.Context, req *connect.Request[shoalv1.WaitReq
 		}
 	}
 }
+
+// Examine returns doctor's warnings and problems of this node, for the page of a manager.
+func (a *nodeAPI) Examine(ctx context.Context, _ *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+	checks := slices.DeleteFunc(a.doctor(ctx, false).Checks, func(c *shoalv1.DoctorResponse_Check) bool { return c.Status == "ok" })
+	return connect.NewResponse(&shoalv1.DoctorResponse{Checks: checks}), nil
+}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
@@ -370,25 +372,25 @@ func (m *member) pathPort() string {
 	return fmt.Sprintf("%d/udp", m.ident.Cluster.DataPathPort)
 }
 
-// doctorPaths is doctor's check. told are nodes that do not reach this one, as they
-// told the managers: this one may have no reason to ask them.
-func (m *member) doctorPaths(told []string, check checkFunc) {
+// CheckOwn reports the blocked paths between this node and others. It includes those that the others have told
+// the managers of, because this node may have no reason to probe them.
+func (m *member) CheckOwn(_ context.Context, node *doctor.Node, r *doctor.Report) {
 	dark, n := m.paths.dark()
-	told = slices.DeleteFunc(slices.Clone(told), func(name string) bool {
+	told := slices.DeleteFunc(slices.Clone(node.Cluster().Unreached), func(name string) bool {
 		return slices.ContainsFunc(dark, func(d darkPath) bool { return d.name == name })
 	})
 	if len(dark)+len(told) == 0 {
-		check("paths", "ok", fmt.Sprintf("%d other nodes respond over VXLAN", n), "")
+		r.Add("paths", doctor.OK(fmt.Sprintf("%d other nodes respond over VXLAN", n)))
 		return
 	}
 	for _, name := range told {
-		check("paths", "error", fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, m.ident.Name, m.ident.Addr),
-			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", m.pathPort()))
+		r.Add("paths", doctor.Error(fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, node.Self.Name, node.Self.Addr),
+			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", m.pathPort())))
 	}
 	for _, d := range dark {
-		check("paths", "error",
+		r.Add("paths", doctor.Error(
 			fmt.Sprintf("%s (%s) is unreachable over VXLAN from %s (%s) for %s, so traffic between their tasks is lost",
-				d.name, d.addr, m.ident.Name, m.ident.Addr, time.Since(d.since).Round(time.Second)),
-			fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", m.pathPort(), m.ident.Addr, d.addr))
+				d.name, d.addr, node.Self.Name, node.Self.Addr, time.Since(d.since).Round(time.Second)),
+			fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", m.pathPort(), node.Self.Addr, d.addr)))
 	}
 }

@@ -49,8 +49,8 @@ func probePeer(ctx context.Context, m *member, p spec.Peer, encrypted bool) *fin
 		return findings.Blocked(self, other, m.pathPort())
 	case p.Dark && !beside: // doctor goes by the regular probes
 		return findings.Lossy(self, other, m.pathPort())
-	case len(sizes) > 0 && sizes[0].status != "ok":
-		return &findings.Finding{Kind: findings.MTU, Message: sizes[0].message, Hint: sizes[0].hint}
+	case len(sizes) > 0 && sizes[0].Status != "ok":
+		return &findings.Finding{Kind: findings.MTU, Message: sizes[0].Message, Hint: sizes[0].Hint}
 	}
 	return nil
 }

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
 
@@ -39,26 +37,10 @@ func (a *nodeAPI) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceR
 	return connect.NewResponse(resp), nil
 }
 
-// places describes a node's namespaces.
-func places(v *spec.View) trace.Node {
-	n := trace.Node{Places: []trace.Place{{Label: "host"}}}
-	if v == nil {
-		return n
-	}
-	for _, x := range v.Networks {
-		n.Places = append(n.Places, trace.Place{Netns: spec.OverlayNetns(v.Instance, x), Label: "network " + x.Name, VNI: x.WireVNI()})
-	}
-	for _, s := range v.Sandboxes {
-		n.Places = append(n.Places, trace.Place{Netns: s.Netns, Label: "task " + strings.TrimSuffix(s.Name, "."+s.Task), Task: s.Task})
-	}
-	n.Wires = ownnet.Wires(v, n.Places)
-	return n
-}
-
 // traceNode describes this node's namespaces, and the other nodes.
 func (m *member) traceNode(ctx context.Context) trace.Node {
 	v := m.data.View()
-	n := places(v)
+	n := ownnet.Places(v)
 	n.VXLANPort, n.Peers = m.ident.Cluster.DataPathPort, map[netip.Addr]string{}
 	if v == nil {
 		return n

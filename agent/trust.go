@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -239,50 +240,47 @@ func (m *member) awaitManager(ctx context.Context, mgr *control.Manager) (string
 // managerWait bounds the time that a joining manager waits for the others.
 const managerWait = time.Minute
 
-// finding is a check of doctor's.
-type finding struct{ status, message, hint string }
-
 // certificateChecks looks at the node's certificate. Renewal begins at 80 % of
 // its life at the latest: one that has less than a tenth left was not renewed
 // for long.
-func (m *member) certificateChecks(now time.Time) []finding {
+func (m *member) certificateChecks(now time.Time) []doctor.Finding {
 	m.mu.Lock()
 	failed := m.certErr
 	m.mu.Unlock()
 	info, ok := m.creds.Info()
 	if !ok {
-		return []finding{{"error", "this node has no certificate, so other nodes reject it", "run 'shoal leave --force', then 'shoal join'"}}
+		return []doctor.Finding{doctor.Error("this node has no certificate, so other nodes reject it", "run 'shoal leave --force', then 'shoal join'")}
 	}
 	out := certificateFindings(info, m.role(), failed, now)
 	if r := m.fwd.Refusal(); r != "" {
-		out = append(out, finding{"error", "this node and the managers reject each other's certificates: " + r,
-			"if the CA was replaced while this node was away, or its certificate expired, run 'shoal leave --force', then 'shoal join'"})
+		out = append(out, doctor.Error("this node and the managers reject each other's certificates: "+r,
+			"if the CA was replaced while this node was away, or its certificate expired, run 'shoal leave --force', then 'shoal join'"))
 	}
 	if out == nil {
-		out = []finding{{"ok", fmt.Sprintf("%s, until %s", info.Role, info.Until.UTC().Format(time.RFC3339)), ""}}
+		out = []doctor.Finding{doctor.OK(fmt.Sprintf("%s, until %s", info.Role, info.Until.UTC().Format(time.RFC3339)))}
 	}
 	return out
 }
 
 // certificateFindings is what is wrong with a certificate; it is pure.
-func certificateFindings(info peer.Info, role string, failed error, now time.Time) []finding {
-	var out []finding
+func certificateFindings(info peer.Info, role string, failed error, now time.Time) []doctor.Finding {
+	var out []doctor.Finding
 	until := info.Until.UTC().Format(time.RFC3339)
 	left := info.Until.Sub(now)
 	retry := "it is renewed automatically once the leader responds: check the managers with 'shoal node ls'"
 	switch {
 	case now.Before(info.From.Add(-clockSlack)):
-		out = append(out, finding{"error", fmt.Sprintf("this node's clock is wrong: it says %s, and the certificate was issued at %s, so other nodes may reject this one",
-			now.UTC().Format(time.RFC3339), info.From.UTC().Format(time.RFC3339)), "set the clock, for example with 'timedatectl set-ntp true'"})
+		out = append(out, doctor.Error(fmt.Sprintf("this node's clock is wrong: it says %s, and the certificate was issued at %s, so other nodes may reject this one",
+			now.UTC().Format(time.RFC3339), info.From.UTC().Format(time.RFC3339)), "set the clock, for example with 'timedatectl set-ntp true'"))
 	case left <= 0:
-		out = append(out, finding{"error", "certificate expired at " + until + ", so other nodes reject this one", "if the clock is right, run 'shoal leave --force', then 'shoal join'"})
+		out = append(out, doctor.Error("certificate expired at "+until+", so other nodes reject this one", "if the clock is right, run 'shoal leave --force', then 'shoal join'"))
 	case left < info.Until.Sub(info.From)/10:
-		out = append(out, finding{"warn", fmt.Sprintf("the certificate expires soon, at %s", until), retry})
+		out = append(out, doctor.Warn(fmt.Sprintf("the certificate expires soon, at %s", until), retry))
 	}
 	if failed != nil {
-		out = append(out, finding{"warn", "can't renew the certificate: " + strings.ReplaceAll(failed.Error(), "\n", "; "), retry})
+		out = append(out, doctor.Warn("can't renew the certificate: "+strings.ReplaceAll(failed.Error(), "\n", "; "), retry))
 	} else if info.Role != role {
-		out = append(out, finding{"warn", fmt.Sprintf("the certificate is for a %s, but this node is a %s", info.Role, role), retry})
+		out = append(out, doctor.Warn(fmt.Sprintf("the certificate is for a %s, but this node is a %s", info.Role, role), retry))
 	}
 	return out
 }
@@ -339,4 +337,9 @@ func (m *member) keepLock() error {
 	}
 	m.log.Info("unlock key changed", "generation", now)
 	return nil
+}
+
+// checkCertificate reports what is wrong with the node's certificate.
+func (m *member) checkCertificate(_ context.Context, _ *doctor.Node, r *doctor.Report) {
+	r.Add("certificate", m.certificateChecks(time.Now())...)
 }

@@ -37,7 +37,7 @@ func TestCertificateFindings(t *testing.T) {
 			continue
 		}
 		for i, f := range got {
-			if !strings.HasPrefix(f.status+": "+f.message, k.want[i]) || f.hint == "" {
+			if !strings.HasPrefix(f.Status+": "+f.Message, k.want[i]) || f.Hint == "" {
 				t.Errorf("%s: %+v, want %s", name, f, k.want[i])
 			}
 		}

@@ -1,4 +1,4 @@
-package agent
+package checks
 
 import (
 	"fmt"
@@ -29,8 +29,7 @@ func TestNodeAddrs(t *testing.T) {
 			&assignment.Assignment{Assignment: dataplane.Assignment{Nodes: []spec.Node{{ID: "b", Addr: at("192.0.2.2"), DataPathAddr: at("10.0.0.2")}}}},
 			"[10.0.0.2 192.0.2.1 192.0.2.2 192.0.2.3]"},
 	} {
-		m := &member{ident: self, assigned: c.assigned}
-		if got := fmt.Sprint(m.nodeAddrs()); got != c.want {
+		if got := fmt.Sprint(nodeAddrs(*self, c.assigned)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}

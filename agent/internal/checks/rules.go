@@ -1,28 +1,37 @@
-package agent
+package checks
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 )
 
+// Rules checks that the services' rules name something that exists.
+func Rules(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	if c := n.Cluster(); c.HasAll {
+		r.Add("rules", policyFindings(c)...)
+	}
+}
+
 // policyFindings lists rules of services that allow nobody, because what they name doesn't exist
 // or shares no network with the service.
-func policyFindings(o *clusterObjects) []finding {
+func policyFindings(o *doctor.Cluster) []doctor.Finding {
 	nets := map[string]string{}
-	for _, n := range o.networks {
+	for _, n := range o.Networks {
 		nets[n.Id] = n.Name
 	}
 	on := map[string][]string{} // networks of a service, by name
-	for _, s := range o.services {
+	for _, s := range o.Services {
 		for _, a := range s.GetSpec().GetNetworks() {
 			on[s.Spec.Name] = append(on[s.Spec.Name], nets[a.Network])
 		}
 	}
-	var out []finding
-	for _, s := range o.services {
+	var out []doctor.Finding
+	for _, s := range o.Services {
 		sp := s.GetSpec()
 		mine := on[sp.GetName()]
 		for _, list := range []struct {
@@ -37,15 +46,15 @@ func policyFindings(o *clusterObjects) []finding {
 				if a.None || a.Prefix.IsValid() || slices.ContainsFunc(peer, func(n string) bool { return slices.Contains(mine, n) }) {
 					continue
 				}
-				out = append(out, finding{"warn", fmt.Sprintf("service %s: the rule %s has no effect: no such service or network is on a network of the service", sp.GetName(), a),
-					fmt.Sprintf("create it, or remove the rule with 'shoal svc update --%s-rm %s %s'", list.flag, a, sp.GetName())})
+				out = append(out, doctor.Warn(fmt.Sprintf("service %s: the rule %s has no effect: no such service or network is on a network of the service", sp.GetName(), a),
+					fmt.Sprintf("create it, or remove the rule with 'shoal svc update --%s-rm %s %s'", list.flag, a, sp.GetName())))
 			}
 		}
 	}
-	if out == nil && slices.ContainsFunc(o.services, func(s *shoalv1.Service) bool {
+	if out == nil && slices.ContainsFunc(o.Services, func(s *shoalv1.Service) bool {
 		return len(s.GetSpec().GetAllowFrom())+len(s.GetSpec().GetAllowTo()) > 0
 	}) {
-		out = []finding{{"ok", "all services that rules name exist", ""}}
+		out = []doctor.Finding{doctor.OK("all services that rules name exist")}
 	}
 	return out
 }

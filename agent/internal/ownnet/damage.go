@@ -1,4 +1,4 @@
-package agent
+package ownnet
 
 import (
 	"context"
@@ -6,40 +6,50 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
 
+// Check reports what tasks have done to the network namespaces that they own.
+func Check(tracer trace.Walker) doctor.Check {
+	return func(ctx context.Context, n *doctor.Node, r *doctor.Report) {
+		if v := n.View(); v != nil {
+			r.Add("own network", ownFindings(ctx, tracer, Places(v), v.Underlay.Addr, n.Full)...)
+		}
+	}
+}
+
 // ownFindings says what tasks have done to the network namespaces that they own. client is an
 // address from which their published ports are tried. Without all, it leaves out the damage that the
 // node reports as findings of tasks.
-func ownFindings(ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr, all bool) (out []finding) {
+func ownFindings(ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr, all bool) (out []doctor.Finding) {
 	examiner, ok := tracer.(trace.Examiner)
 	if !ok {
 		return nil
 	}
 	damages, err := examiner.Examine(ctx, n, client, trace.Restricted)
 	if err != nil {
-		return []finding{{status: "warn", message: "can't examine the tasks that own their network: " + err.Error()}}
+		return []doctor.Finding{doctor.Warn("can't examine the tasks that own their network: "+err.Error(), "")}
 	}
 	for _, d := range damages {
 		switch text := d.Task.Label + " " + d.Text; {
 		case d.Harm == trace.Restricted:
-			out = append(out, finding{status: "ok", message: text})
+			out = append(out, doctor.OK(text))
 		case d.Harm == trace.Impaired:
-			out = append(out, finding{status: "warn", message: text, hint: d.Hint})
+			out = append(out, doctor.Warn(text, d.Hint))
 		case all:
-			out = append(out, finding{status: "error", message: text, hint: d.Hint})
+			out = append(out, doctor.Error(text, d.Hint))
 		}
 	}
 	return out
 }
 
-// cutOff returns a function that finds out whether a task has made itself unreachable.
-func cutOff(ctx context.Context, tracer trace.Walker, v *spec.View) func(task string) *findings.Finding {
+// CutOff returns a function that finds out whether a task has made itself unreachable.
+func CutOff(ctx context.Context, tracer trace.Walker, v *spec.View) func(task string) *findings.Finding {
 	examiner, ok := tracer.(trace.Examiner)
-	wires := sync.OnceValue(func() []trace.Wire { return places(v).Wires })
+	wires := sync.OnceValue(func() []trace.Wire { return Places(v).Wires })
 	return func(task string) *findings.Finding {
 		if !ok || v == nil {
 			return nil

@@ -1,4 +1,4 @@
-package agent
+package checks
 
 import (
 	"context"
@@ -7,36 +7,21 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/doctortest"
+	"github.com/shoalnet/shoal/agent/internal/leaktest"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// lines writes findings as 'shoal doctor' does.
-func lines(fs []finding) string {
-	var out []string
-	for _, f := range fs {
-		out = append(out, strings.TrimSuffix(f.status+" "+f.message+": "+f.hint, ": "))
-	}
-	return strings.Join(out, "\n")
-}
-
-// says fails unless a text has all parts.
-func says(t *testing.T, what, text string, parts ...string) {
-	t.Helper()
-	for _, p := range parts {
-		if !strings.Contains(text, p) {
-			t.Errorf("%s: %q is missing in\n%s", what, p, text)
-		}
-	}
-}
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 func nodeAt(i int, err error) nodeReply {
 	return nodeReply{id: fmt.Sprint("id", i), name: fmt.Sprint("n", i), addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), port: 2377, manager: true, err: err}
@@ -60,8 +45,8 @@ func TestDoctorOnManagers(t *testing.T) {
 		{"control port closed", []nodeReply{nodeAt(2, lost), nodeAt(3, nil)}, nil, nil, []string{"warn this node can't connect to 2377/tcp of n2 (192.0.2.2)", "open 2377/tcp"}},
 		{"control port closed to all", []nodeReply{nodeAt(2, lost), nodeAt(3, lost)}, nil, noLeader, []string{"error this node can't connect to 2377/tcp of n2 (192.0.2.2), n3 (192.0.2.3)", "nothing can be changed", "open 2377/tcp"}},
 	} {
-		got := lines(managerFindings(true, c.replies, c.silent, c.noLeader))
-		says(t, c.name, got, c.want...)
+		got := doctortest.Lines(managerFindings(true, c.replies, c.silent, c.noLeader))
+		doctortest.Says(t, c.name, got, c.want...)
 		if strings.Count(got, "\n") > 0 {
 			t.Errorf("%s: more than one line:\n%s", c.name, got)
 		}
@@ -81,7 +66,7 @@ func TestDoctorOnGossip(t *testing.T) {
 		{"machine off", []spec.Peer{n2}, []nodeReply{nodeAt(2, context.DeadlineExceeded)}, []string{"warn no response from n2 (192.0.2.2)", "check that the machine is up"}},
 		{"cut off", []spec.Peer{n2, n3}, []nodeReply{nodeAt(2, context.DeadlineExceeded)}, []string{"error none of the 2 other nodes responds", "ip addr"}},
 	} {
-		says(t, c.name, lines(gossipFindings("self", c.silent, c.replies, 2, 7946)), c.want...)
+		doctortest.Says(t, c.name, doctortest.Lines(gossipFindings("self", c.silent, c.replies, 2, 7946)), c.want...)
 	}
 	if got := gossipFindings("self", nil, []nodeReply{nodeAt(2, nil)}, 2, 7946); got != nil {
 		t.Errorf("all respond: %v", got)
@@ -111,10 +96,10 @@ func TestDoctorOnClocks(t *testing.T) {
 		}
 		return out
 	}
-	says(t, "equal", lines(clockFindings("self", at(time.Second, -time.Second))), "ok the nodes' clocks agree")
-	says(t, "this one", lines(clockFindings("self", at(3*time.Hour, 3*time.Hour))), "warn the clock of self is 3h0m behind that of most nodes", "timedatectl set-ntp true")
-	says(t, "another", lines(clockFindings("self", at(0, 40*time.Second))), "warn the clock of n3 is 40s ahead of that of most nodes")
-	says(t, "one of two", lines(clockFindings("self", at(time.Hour))), "warn the clock of self is 1h0m behind that of n2")
+	doctortest.Says(t, "equal", doctortest.Lines(clockFindings("self", at(time.Second, -time.Second))), "ok the nodes' clocks agree")
+	doctortest.Says(t, "this one", doctortest.Lines(clockFindings("self", at(3*time.Hour, 3*time.Hour))), "warn the clock of self is 3h0m behind that of most nodes", "timedatectl set-ntp true")
+	doctortest.Says(t, "another", doctortest.Lines(clockFindings("self", at(0, 40*time.Second))), "warn the clock of n3 is 40s ahead of that of most nodes")
+	doctortest.Says(t, "one of two", doctortest.Lines(clockFindings("self", at(time.Hour))), "warn the clock of self is 1h0m behind that of n2")
 }
 
 func TestDoctorOnServices(t *testing.T) {
@@ -128,9 +113,9 @@ func TestDoctorOnServices(t *testing.T) {
 	pull.Spec.Container = &shoalv1.Container{Image: "x:1"}
 	exit := task("crash", spec.TaskFailed, "exit status 3", 0, 1)
 	exit.Status.ExitCode = 3
-	got := lines(serviceFindings(&clusterObjects{
-		services: []*shoalv1.Service{svc("well", 2, 2), svc("lost", 0, 1), svc("noimage", 1, 3), svc("crash", 0, 1), svc("starting", 0, 1)},
-		tasks: []*shoalv1.Task{
+	got := doctortest.Lines(serviceFindings(&doctor.Cluster{
+		Services: []*shoalv1.Service{svc("well", 2, 2), svc("lost", 0, 1), svc("noimage", 1, 3), svc("crash", 0, 1), svc("starting", 0, 1)},
+		Tasks: []*shoalv1.Task{
 			task("well", spec.TaskFailed, "exit status 1", 0, 1),
 			task("lost", spec.TaskPending, "no node matches constraint node.labels.disk==ssd", 0, 1),
 			pull, task("noimage", spec.TaskPreparing, "pulling x:1", 1, 2),
@@ -138,61 +123,23 @@ func TestDoctorOnServices(t *testing.T) {
 			task("starting", spec.TaskStarting, "", 0, 1),
 		},
 	}))
-	says(t, "services", got,
+	doctortest.Says(t, "services", got,
 		"warn crash has 0 of 1 replicas: exit status 3: see the program's output with 'shoal svc logs crash'",
 		"warn lost has 0 of 1 replicas: no node matches constraint node.labels.disk==ssd: add a node that fits",
 		"warn noimage has 1 of 3 replicas: image x:1 is not in registry r: check the image with 'shoal image pull'")
 	if n := strings.Count(got, "\n") + 1; n != 3 {
 		t.Errorf("%d lines:\n%s", n, got)
 	}
-	says(t, "nothing", lines(serviceFindings(&clusterObjects{})), "ok no problems with services")
+	doctortest.Says(t, "nothing", doctortest.Lines(serviceFindings(&doctor.Cluster{})), "ok no problems with services")
 }
 
 func TestDoctorOnTheHost(t *testing.T) {
 	nets := []spec.Network{{Name: "app", Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}}}
-	says(t, "overlap", lines(subnetFindings(nets, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}, nil)),
+	doctortest.Says(t, "overlap", doctortest.Lines(subnetFindings(nets, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}, nil)),
 		"warn subnet 10.0.1.0/24 of network app overlaps this node's route to 10.0.0.0/16", "--subnet")
-	says(t, "overlap with the nodes", lines(subnetFindings(nets, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}, []netip.Addr{netip.MustParseAddr("10.0.7.1")})),
+	doctortest.Says(t, "overlap with the nodes", doctortest.Lines(subnetFindings(nets, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}, []netip.Addr{netip.MustParseAddr("10.0.7.1")})),
 		"overlaps 10.0.0.0/16, where the nodes are", "fail: create the network again with another --subnet")
-	says(t, "no overlap", lines(subnetFindings(nets, []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, nil)), "ok no network overlaps")
-	says(t, "resolver", lines(resolverFindings([]dns.FailedResolver{{Addr: netip.MustParseAddrPort("192.0.2.53:53"), Err: errors.New("timed out")}})),
+	doctortest.Says(t, "no overlap", doctortest.Lines(subnetFindings(nets, []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, nil)), "ok no network overlaps")
+	doctortest.Says(t, "resolver", doctortest.Lines(resolverFindings([]dns.FailedResolver{{Addr: netip.MustParseAddrPort("192.0.2.53:53"), Err: errors.New("timed out")}})),
 		"warn resolver 192.0.2.53 doesn't answer (timed out)", "/etc/resolv.conf")
-}
-
-// longProber delivers packets of up to limit bytes.
-type longProber struct {
-	limit, route int
-	came         []func(func(netip.Addr, uint16))
-}
-
-func (*longProber) Check() error                    { return nil }
-func (*longProber) Close() error                    { return nil }
-func (p *longProber) Send(netip.Addr, uint16) error { return nil }
-func (p *longProber) SendSize(to netip.Addr, seq uint16, size int) error {
-	if size > p.route {
-		return os.NewSyscallError("sendto", unix.EMSGSIZE)
-	}
-	if size <= p.limit {
-		p.came = append(p.came, func(f func(netip.Addr, uint16)) { f(to, seq) })
-	}
-	return nil
-}
-
-func (p *longProber) Read(f func(netip.Addr, uint16)) error {
-	for _, c := range p.came {
-		c(f)
-	}
-	p.came = nil
-	return nil
-}
-
-func TestDoctorOnMTU(t *testing.T) {
-	for limit, want := range map[int]string{
-		1450: "ok packets of full length arrive",
-		1370: "error the network between self and n2 drops packets longer than 1420 bytes, but the interfaces have an MTU of 1500",
-	} {
-		peers := []mtuPeer{{name: "n2", router: spec.RouterAddr(2), sizes: sizesTo(1500)}}
-		measureMTU(t.Context(), &longProber{limit: limit, route: 1450}, peers, spec.VXLANOverhead4)
-		says(t, fmt.Sprint(limit), lines(mtuFindings("self", []string{"eth0"}, peers)), want)
-	}
 }

@@ -1,4 +1,4 @@
-package agent
+package checks
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
@@ -21,7 +22,7 @@ const (
 
 // closedPortFindings reports published ports that the host's firewall or routes close to all clients. A firewall
 // that looks at the client's address is taken to admit those that it should.
-func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) []finding {
+func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) []doctor.Finding {
 	if tracer == nil || v == nil {
 		return nil
 	}
@@ -36,7 +37,7 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 		}
 	}
 	n, traced := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}, 0
-	var out []finding
+	var out []doctor.Finding
 	check := func(owner string, ports []spec.Port) {
 		for _, p := range ports[:min(len(ports), maxPortsOfOne, maxTracedPorts-traced)] {
 			traced++
@@ -49,11 +50,11 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 			switch {
 			case err != nil:
 			case strings.HasPrefix(r.Reason, trace.NoWayBack):
-				out = append(out, finding{"warn", closed, r.Hint})
+				out = append(out, doctor.Warn(closed, r.Hint))
 			// A packet that gets to the hook input is one for which this node has no replica.
 			case !r.BySource && strings.HasPrefix(r.Reason, trace.HostFirewall) && r.Steps[len(r.Steps)-1].At != reserved.Input:
-				out = append(out, finding{"warn", closed,
-					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))})
+				out = append(out, doctor.Warn(closed,
+					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))))
 			}
 		}
 	}

@@ -1,0 +1,18 @@
+package checks
+
+import (
+	"context"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+)
+
+// Docker reports what keeps containers of Docker Engine off the networks. problems may be nil.
+func Docker(problems func() []string) doctor.Check {
+	return func(_ context.Context, _ *doctor.Node, r *doctor.Report) {
+		if problems != nil {
+			for _, f := range problems() {
+				r.Add("docker", doctor.Warn(f, ""))
+			}
+		}
+	}
+}

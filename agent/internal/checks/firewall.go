@@ -1,0 +1,100 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
+)
+
+// Firewall checks that the host's firewalls don't block Shoal. Each of its functions may be nil.
+type Firewall struct {
+	// DropRules lists the rules that drop packets of one of the ports.
+	DropRules func(ctx context.Context, ports []int) ([]ingress.DropRule, error)
+	// Blocked names the firewalls that probably drop what Shoal needs.
+	Blocked        func(ctx context.Context) ([]string, error)
+	Tracer         trace.Walker // may be nil
+	EncryptionPort int          // the first of WireGuard's two; 0: none
+}
+
+// Check is a doctor.Check.
+func (f Firewall) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
+	r.Add("firewall", f.firewallFindings(ctx, n)...)
+}
+
+// firewallFindings reports rules of the host's firewalls that block Shoal.
+func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor.Finding {
+	var out []doctor.Finding
+	if f.DropRules != nil {
+		ports := []int{n.Self.ControlPort, n.Self.GossipPort, n.Self.Cluster.DataPathPort}
+		if f.EncryptionPort != 0 && n.Assignment().Encryption().On() {
+			ports = append(ports, f.EncryptionPort, f.EncryptionPort+1)
+		}
+		rules, err := f.DropRules(ctx, ports)
+		if err != nil {
+			out = append(out, doctor.Warn("can't read the host's firewall rules: "+err.Error(), ""))
+		}
+		for _, r := range rules {
+			out = append(out, doctor.Warn(fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port),
+				r.Advice(nodeAddrs(n.Self, n.Assignment()), r.Port == n.Self.Cluster.DataPathPort && n.Assignment().Encryption().On())))
+		}
+	}
+	if f.Blocked != nil {
+		texts, err := f.Blocked(ctx)
+		if err != nil && out == nil {
+			out = append(out, doctor.Warn("can't read the host's firewall rules: "+err.Error(), ""))
+		}
+		for _, t := range texts {
+			cause, advice, _ := strings.Cut(t, ingress.BeforeAdvice)
+			out = append(out, doctor.Warn(cause, advice))
+		}
+	}
+	if out == nil {
+		out = append(f.tracedFindings(ctx, n), closedPortFindings(ctx, f.Tracer, n.View())...)
+	}
+	if out == nil {
+		out = []doctor.Finding{doctor.OK("the host's rules don't block Shoal")}
+	}
+	return out
+}
+
+// maxTraced bounds the nodes whose packets doctor traces.
+const maxTraced = 16
+
+// tracedFindings reports rules of the host that drop what other nodes send, as 'shoal trace' finds
+// them: those that concern some nodes only, too.
+func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node) []doctor.Finding {
+	v := n.View()
+	if f.Tracer == nil || v == nil {
+		return nil
+	}
+	type port struct {
+		protocol string
+		port     int
+	}
+	ports := []port{{spec.UDP, n.Self.Cluster.DataPathPort}, {spec.TCP, n.Self.ControlPort}, {spec.TCP, n.Self.GossipPort}, {spec.UDP, n.Self.GossipPort}}
+	if f.EncryptionPort != 0 && n.Assignment().Encryption().On() {
+		ports = append(ports, port{spec.UDP, f.EncryptionPort}, port{spec.UDP, f.EncryptionPort + 1})
+	}
+	host := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}
+	var out []doctor.Finding
+	for i, p := range v.Peers {
+		if p.ID == n.Self.NodeID || i > maxTraced {
+			continue
+		}
+		for _, x := range ports {
+			r, err := f.Tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: x.protocol, Src: p.Addr.String(), SrcPort: 40000,
+				Dst: v.Underlay.Addr.String(), DstPort: uint32(x.port)}, host)
+			if err != nil || len(r.Steps) == 0 || r.Steps[len(r.Steps)-1].Rule == "" || r.End == trace.Delivered {
+				continue
+			}
+			out = append(out, doctor.Warn(fmt.Sprintf("packets of %s to port %d don't arrive or get no answer, which the nodes use among themselves: %s", p.Name, x.port, r.Reason), r.Hint))
+		}
+	}
+	return out
+}

@@ -1,0 +1,68 @@
+package checks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// managerFindings reports which managers respond. here: this node is one of them. noLeader
+// is why no leader responds; nil if one does. silent are nodes that don't respond to gossip.
+func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeader error) []doctor.Finding {
+	all, up := 0, 0
+	if here {
+		all, up = 1, 1
+	}
+	var down, blocked []string
+	ports := map[string]bool{}
+	for _, r := range replies {
+		if !r.manager {
+			continue
+		}
+		all++
+		switch {
+		case r.err == nil:
+			up++
+		case !r.stopped() && !slices.ContainsFunc(silent, func(p spec.Peer) bool { return p.ID == r.id }):
+			blocked = append(blocked, r.where())
+			ports[fmt.Sprintf("%d/tcp", r.port)] = true
+		default:
+			down = append(down, r.where())
+		}
+	}
+	need := all/2 + 1
+	const nothing = "nothing can be changed (running tasks, virtual IPs and names continue)"
+	var out []doctor.Finding
+	if len(blocked) > 0 {
+		status, effect := "warn", ""
+		if noLeader != nil {
+			status, effect = "error", ", so "+nothing
+		}
+		open := strings.Join(slices.Sorted(maps.Keys(ports)), " and ")
+		out = append(out, doctor.Finding{Status: status, Message: fmt.Sprintf("this node can't connect to %s of %s, whose agent runs: a firewall probably drops it%s", open, strings.Join(blocked, ", "), effect), Hint: "open " + open + " only to the nodes' addresses, in the firewalls of that node and of the network"})
+	}
+	names := strings.Join(down, ", ")
+	switch {
+	case noLeader != nil && up < need && len(down) > 0:
+		out = append(out, doctor.Error(fmt.Sprintf("no quorum, so %s; %d of %d managers down: %s", nothing, len(down), all, names),
+			startAgent+"; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left"))
+	case noLeader != nil && out == nil:
+		out = append(out, doctor.Error("the managers have no leader, so "+nothing+": "+doctor.OneLine(noLeader.Error()),
+			"wait a few seconds, then restart the managers' agents with 'systemctl restart shoal' (tasks continue)"))
+	case len(down) > 0:
+		rest := "if another one fails, nothing can be changed"
+		if spare := up + len(blocked) - need; spare > 0 {
+			rest = fmt.Sprintf("the cluster tolerates the loss of %d more", spare)
+		}
+		out = append(out, doctor.Warn(fmt.Sprintf("%d of %d managers down: %s; %s", len(down), all, names, rest),
+			startAgent+", or replace a lost manager: 'shoal node rm --force', then 'shoal join'"))
+	}
+	if out == nil {
+		out = []doctor.Finding{doctor.OK("the leader responds")}
+	}
+	return out
+}

@@ -1,0 +1,29 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/client"
+)
+
+// Services checks that the services have their replicas.
+func Services(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	if c := n.Cluster(); c.HasAll {
+		r.Add("services", serviceFindings(c)...)
+	}
+}
+
+// serviceFindings reports the services that have fewer running replicas than they should,
+// if a task says why.
+func serviceFindings(o *doctor.Cluster) []doctor.Finding {
+	var out []doctor.Finding
+	for _, p := range client.ServiceProblems(o.Services, o.Tasks) {
+		out = append(out, doctor.Warn(fmt.Sprintf("%s has %d of %d replicas: %s", p.Service.GetSpec().GetName(), p.Service.Running, client.Desired(p.Service), p.Reason), p.Hint))
+	}
+	if out == nil {
+		out = []doctor.Finding{doctor.OK("no problems with services")}
+	}
+	return out
+}

@@ -1,0 +1,69 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Subnets checks that no network overlaps the machine's routes. routes may be nil.
+func Subnets(routes func() []netip.Prefix) doctor.Check {
+	return func(_ context.Context, n *doctor.Node, r *doctor.Report) {
+		if a := n.Assignment(); a != nil && routes != nil {
+			r.Add("subnets", subnetFindings(a.Networks, routes(), nodeAddrs(n.Self, a))...)
+		}
+	}
+}
+
+// subnetFindings reports networks whose subnets overlap routes of the host. nodes are the nodes'
+// addresses: the routes to these have to stay.
+func subnetFindings(nets []spec.Network, routes []netip.Prefix, nodes []netip.Addr) []doctor.Finding {
+	var out []doctor.Finding
+	for _, n := range nets {
+		for _, s := range n.Subnets {
+			i := slices.IndexFunc(routes, func(r netip.Prefix) bool { return s.Overlaps(r) && slices.ContainsFunc(nodes, r.Contains) })
+			if i >= 0 {
+				out = append(out, doctor.Warn(fmt.Sprintf("subnet %s of network %s overlaps %s, where the nodes are, so tasks on that network can't reach machines there, and published ports may fail", s, n.Name, routes[i]),
+					"create the network again with another --subnet"))
+				continue
+			}
+			if i = slices.IndexFunc(routes, s.Overlaps); i < 0 {
+				continue
+			}
+			out = append(out, doctor.Warn(fmt.Sprintf("subnet %s of network %s overlaps this node's route to %s, so tasks on that network can't reach machines there, and published ports may fail", s, n.Name, routes[i]),
+				fmt.Sprintf("remove the route with 'ip route del %s', or create the network again with another --subnet", routes[i])))
+		}
+	}
+	slices.SortFunc(out, func(a, b doctor.Finding) int { return strings.Compare(a.Message, b.Message) })
+	if out == nil {
+		out = []doctor.Finding{doctor.OK("no network overlaps this node's routes")}
+	}
+	return out
+}
+
+// nodeAddrs returns the addresses by which the nodes reach each other, sorted. The View's peers aren't
+// enough: a new node has none yet, and in a large cluster they are only some of the nodes.
+func nodeAddrs(self identity.Identity, a *assignment.Assignment) []netip.Addr {
+	out := []netip.Addr{self.Addr, self.DataPathAddr}
+	for _, manager := range self.Managers {
+		if at, err := netip.ParseAddrPort(manager); err == nil {
+			out = append(out, at.Addr())
+		}
+	}
+	if a != nil {
+		for i := range a.Nodes {
+			out = append(out, a.Nodes[i].Addr, a.Nodes[i].DataPathAddr)
+		}
+	}
+	// A firewall's command takes one IP version, and a node may have joined by a manager's other address.
+	out = slices.DeleteFunc(out, func(a netip.Addr) bool { return !a.IsValid() || a.Is4() != self.Addr.Is4() })
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out)
+}

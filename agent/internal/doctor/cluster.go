@@ -1,0 +1,76 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+)
+
+// listWait is how long doctor waits for the managers' lists.
+const listWait = 3 * time.Second
+
+// Cluster is what the leader lists. A worker gets only the nodes, and no node gets lists unless Node.Full is set.
+type Cluster struct {
+	NoLeader  error    // why no leader responds; nil: one does
+	Unreached []string // nodes that report that they don't reach this one over VXLAN
+
+	HasNodes bool
+	Nodes    []*shoalv1.NodeInfo
+
+	HasAll   bool // the lists below are there, too
+	Networks []*shoalv1.Network
+	Services []*shoalv1.Service
+	Tasks    []*shoalv1.Task
+	Volumes  *shoalv1.ListVolumesResponse // nil: the leader doesn't say
+}
+
+// AskLeader returns what the leader knows of the node with an ID. With full, it also asks for all lists.
+func AskLeader(ctx context.Context, leader shoalv1connect.ControlClient, node string, full bool) *Cluster {
+	ctx, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
+	self, err := leader.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{node}}))
+	if ctx.Err() != nil {
+		err = fmt.Errorf("no leader responded within %s", listWait)
+	}
+	c := &Cluster{NoLeader: err}
+	if err != nil {
+		return c
+	}
+	for _, n := range self.Msg.Nodes {
+		c.Unreached = append(c.Unreached, n.Unreached...)
+	}
+	if full {
+		c.list(ctx, leader)
+	}
+	return c
+}
+
+// list fills in as many lists as the leader gives.
+func (c *Cluster) list(ctx context.Context, leader shoalv1connect.ControlClient) {
+	nodes, err := leader.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	if err != nil {
+		return
+	}
+	c.HasNodes, c.Nodes = true, nodes.Msg.Nodes
+	nets, err := leader.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	if err != nil {
+		return
+	}
+	svcs, err := leader.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{}))
+	if err != nil {
+		return
+	}
+	tasks, err := leader.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
+	if err != nil {
+		return
+	}
+	c.HasAll, c.Networks, c.Services, c.Tasks = true, nets.Msg.Networks, svcs.Msg.Services, tasks.Msg.Tasks
+	if volumes, err := leader.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{})); err == nil {
+		c.Volumes = volumes.Msg
+	}
+}

@@ -1,0 +1,43 @@
+// Package doctor runs the checks of 'shoal doctor', and has none itself. A part of the agent supplies the checks of
+// its own state, package checks has the others, and agent/doctor.go lists them all.
+package doctor
+
+import (
+	"context"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Check looks at one aspect of a node, and adds what it finds to r. It changes nothing, and bounds its waits.
+type Check func(ctx context.Context, n *Node, r *Report)
+
+// Node is what every Check can read of the node. A check that needs more gets it from the list that names it.
+type Node struct {
+	DataDir string
+	Version string // of Shoal
+	// Full is true for 'shoal doctor'. It is false for the page, which asks every node, and reads the cluster's
+	// lists itself.
+	Full bool
+
+	// The fields below are set while the node is in a cluster.
+
+	Self identity.Identity
+	// Assignment returns what the managers have assigned to the node, or nil.
+	Assignment func() *assignment.Assignment
+	// View returns what the node's kernel should have, or nil.
+	View func() *spec.View
+	// Cluster returns the leader's lists. Only the first call asks for them.
+	Cluster func() *Cluster
+}
+
+// Run runs the checks in their order, and returns what they have found.
+func Run(ctx context.Context, n *Node, checks ...Check) *shoalv1.DoctorResponse {
+	r := &Report{resp: &shoalv1.DoctorResponse{}}
+	for _, check := range checks {
+		check(ctx, n, r)
+	}
+	return r.resp
+}

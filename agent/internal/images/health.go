@@ -1,0 +1,39 @@
+// Package images looks after a node's images. It tells the managers which ones the node has, removes unused ones,
+// and reads images from other nodes.
+package images
+
+import (
+	"context"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/runtime"
+)
+
+// NoContainers is said by an agent that was told to run none.
+const NoContainers = "this agent was started without containers (--containerd '')"
+
+// Health reports whether tasks from images can run here, and says by what, or why not. store may be nil.
+func Health(ctx context.Context, store runtime.Images) (bool, string) {
+	if store == nil {
+		return false, NoContainers
+	}
+	v, err := store.Health(ctx)
+	if err != nil {
+		return false, err.Error()
+	}
+	return true, v
+}
+
+// Check reports whether the node can run containers.
+func Check(store runtime.Images) doctor.Check {
+	return func(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
+		switch ok, what := Health(ctx, store); {
+		case ok:
+			r.Add("containers", doctor.OK(what))
+		case store == nil:
+			r.Add("containers", doctor.OK("this node runs host tasks only, because --containerd is empty"))
+		default:
+			r.Add("containers", doctor.Warn("containerd does not respond, so this node starts no new containers: "+what, "run 'systemctl start containerd', or install containerd and runc"))
+		}
+	}
+}

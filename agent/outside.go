@@ -1,0 +1,48 @@
+package agent
+
+import (
+	"context"
+	"errors"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/listen"
+)
+
+// checkOutside says why the node doesn't work in a cluster.
+func (a *Agent) checkOutside(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
+	a.memberR.RLock()
+	unfit := a.unfit
+	a.memberR.RUnlock()
+	var lost *identity.LostError
+	var newer *identity.NewerError
+	if errors.As(unfit, &lost) || errors.As(unfit, &newer) {
+		r.Add("identity", doctor.Error(unfit.Error(), ""))
+	} else if unfit != nil {
+		r.Add("certificate", doctor.Error(unfit.Error(), "run 'shoal leave --force', then 'shoal init' or 'shoal join'"))
+	} else if names := a.strays(ctx); len(names) > 0 {
+		r.Add("tasks", doctor.Error(straysMessage(names), straysHint))
+	} else if f := a.startFinding(); f != nil {
+		r.Add("cluster", *f)
+	} else {
+		r.Add("cluster", doctor.Warn("this node is in no cluster, so it runs no tasks", "run 'shoal init' for a new cluster, or 'shoal join'"))
+	}
+}
+
+// startFinding says why this node's part in its cluster doesn't start; nil if the node is in
+// no cluster.
+func (a *Agent) startFinding() *doctor.Finding {
+	a.memberR.RLock()
+	defer a.memberR.RUnlock()
+	switch {
+	case a.ident.Cluster.ID == "":
+		return nil
+	case a.startErr == nil:
+		return new(doctor.Warn("this node's part in its cluster is still starting", "wait a few seconds"))
+	}
+	hint := "the agent retries every second; its log is in 'journalctl -u shoal'"
+	if gone := (*listen.NotLocalError)(nil); errors.As(a.startErr, &gone) {
+		hint = "restore the address; if it changed for good, or this disk is a copy of another node's, run 'shoal leave --force' here and join again"
+	}
+	return new(doctor.Error("this node can't start its cluster services (its tasks continue): "+doctor.OneLine(a.startErr.Error()), hint))
+}
