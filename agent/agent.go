@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -30,7 +31,7 @@ type Agent struct {
 	log     *slog.Logger
 	lock    *disk.DirLock
 	evict   chan string
-	metrics *metrics
+	metrics *metrics.Registry
 	lending chan struct{} // holds one for each part of an image that is being sent to a node
 
 	mu      sync.Mutex   // held over init, join and leave
@@ -68,7 +69,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg.Log.Warn("ignoring --node-name, because the node is in a cluster; rename it with 'shoal node update --name'", "name", ident.Name, "node_name_flag", cfg.NodeName)
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, ident: ident, unfit: unfit, evict: make(chan string, 1), lending: make(chan struct{}, maxLent)}
-	a.metrics = newMetrics(a)
+	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	return a, nil
 }
 
@@ -115,7 +116,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		srv.Close()
 		wg.Wait()
 	}()
-	if err := errors.Join(a.serveMetrics(mctx, &wg), a.servePage(mctx, &wg)); err != nil {
+	if err := errors.Join(a.metrics.Serve(mctx, &wg, a.cfg.MetricsAddr), a.servePage(mctx, &wg)); err != nil {
 		if resume {
 			a.mu.Unlock()
 		}
@@ -327,7 +328,7 @@ func (a *Agent) handler(local bool) http.Handler {
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-		mux.Handle("GET "+peer.MetricsPath, a.metrics.handler(a))
+		mux.Handle("GET "+peer.MetricsPath, a.metrics.Handler())
 	}
 	return mux
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/durable"
@@ -529,4 +530,15 @@ func (m *member) doctorClaims(_ context.Context, node *doctor.Node, r *doctor.Re
 	slices.Sort(out)
 	r.Add("endpoints", doctor.Error("nodes announce addresses or replicas that the managers didn't assign to them, and these are ignored: "+strings.Join(out, ", "),
 		"if this continues, the node's key may be stolen: remove the node with 'shoal node rm --force'"))
+}
+
+var descNotGiven = metrics.Desc("endpoints_not_given", "Endpoints on networks of this node that another node says it has, and the managers say it has not.")
+
+// collectClaims sends the number of claims that the managers deny.
+func (m *member) collectClaims(out metrics.Sink) {
+	denied := 0
+	for _, n := range m.claims.wrongs() {
+		denied += n
+	}
+	out.Gauge(descNotGiven, float64(denied))
 }

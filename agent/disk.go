@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
@@ -151,3 +152,7 @@ func (m *member) checkDisk(_ context.Context, n *doctor.Node, r *doctor.Report) 
 		r.Add("disk", doctor.OK("the agent's state is kept in "+n.DataDir))
 	}
 }
+
+var descDisk = metrics.Desc("disk_faults", "Things that the node could not keep on its disk; 'shoal doctor' names them.")
+
+func (m *member) collectDisk(out metrics.Sink) { out.Gauge(descDisk, float64(len(m.diskFaults()))) }

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -113,4 +114,11 @@ func (m *member) leader() string {
 	}
 	id, _ := mgr.Leader()
 	return id
+}
+
+// collectManager sends the metrics of the manager, if one runs.
+func (m *member) collectManager(out metrics.Sink) {
+	if mgr := m.fsm.Load(); mgr != nil {
+		mgr.Collect(out)
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	goruntime "runtime"
 	"slices"
 	"strings"
@@ -25,10 +24,12 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
-	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/runner"
+	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -43,7 +44,6 @@ import (
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Timers of a member.
@@ -75,6 +75,8 @@ type member struct {
 	images   imageKeeper
 	mover    *mover.Mover // nil: the node has no volumes
 	dns      *dns.Server
+	kernel   *kernel.Reader
+	traffic  *usage.Traffic
 	data     *dataplane.Dataplane
 
 	reportWake chan struct{} // size 1
@@ -84,8 +86,7 @@ type member struct {
 	paths      *paths
 	listeners  findings.Watch
 	claims     *claims
-	metrics    *metrics // the agent's; nil: none
-	flows      flowSums
+	metrics    *metrics.Registry // the agent's; nil: none
 	requests   requestLog
 	evicted    func(reason string) // told once when the managers no longer know this node
 
@@ -146,7 +147,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 		Saved: func(err error) { m.kept.note("assignment", err) },
 	})
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Sockets: cfg.Sockets, Policy: cfg.Policy,
-		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.passed(plane, p); m.observed() }, Log: log})
+		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.Passed(plane, p); m.observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
 	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
@@ -309,14 +310,7 @@ func (m *member) start() error {
 	m.mu.Lock()
 	m.g = g // the Manager and the Forwarder may run already, and look
 	m.mu.Unlock()
-	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
-	examiner, _ := m.cfg.Tracer.(trace.Examiner)
-	m.tasks = runner.New(runner.Config{
-		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.DataPath(),
-		Search: m.cfg.SearchDomains, Count: m.countTask, Poll: m.cfg.Poll, Examiner: examiner,
-		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
-		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
-	})
+	m.build()
 	m.startRequests()
 	m.tasks.Begin(m.ctx, m)
 
@@ -573,7 +567,7 @@ func (m *member) reportLoop() {
 func (m *member) report() error {
 	req := &shoalv1.ReportRequest{Node: m.ident.NodeID, Tasks: map[string]*shoalv1.TaskStatus{}, Addr: m.ident.Addr.String(),
 		ControlPort: int32(m.ident.ControlPort), GossipPort: int32(m.ident.GossipPort), DataPath: m.cfg.VIP.Name(), Platform: platform,
-		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(cmp.Or(m.cfg.CPUs, goruntime.NumCPU())) * 1e9, Memory: int64(min(nodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
+		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(cmp.Or(m.cfg.CPUs, goruntime.NumCPU())) * 1e9, Memory: int64(min(usage.NodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
 	req.Containers, req.ContainersWhy = m.images.state()
 	m.reportEncryption(req)
 	req.ImagesSum, req.Images = m.images.toReport()

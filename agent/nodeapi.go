@@ -22,6 +22,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/runner"
+	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
@@ -365,12 +366,12 @@ func (a *nodeAPI) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsR
 	}
 	resp := &shoalv1.StatsResponse{Node: m.name()}
 	if req.Msg.Drops {
-		by, err := m.drops(ctx)
+		by, err := m.kernel.Drops(ctx)
 		if err != nil {
 			return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("node %s: %w", m.name(), err))
 		}
 		for k, d := range by {
-			resp.Drops = append(resp.Drops, &shoalv1.StatsResponse_Drop{Network: k.network, Reason: k.reason, Packets: d.Packets, Bytes: d.Bytes})
+			resp.Drops = append(resp.Drops, &shoalv1.StatsResponse_Drop{Network: k.Network, Reason: k.Reason, Packets: d.Packets, Bytes: d.Bytes})
 		}
 		slices.SortFunc(resp.Drops, func(a, b *shoalv1.StatsResponse_Drop) int {
 			return cmp.Or(strings.Compare(a.Network, b.Network), strings.Compare(a.Reason, b.Reason))
@@ -382,7 +383,7 @@ func (a *nodeAPI) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsR
 		if !ok || st.PID == 0 || len(req.Msg.Tasks) > 0 && !slices.Contains(req.Msg.Tasks, id) {
 			continue
 		}
-		s, err := readStats(st.PID)
+		s, err := usage.ReadStats(st.PID)
 		if err != nil {
 			continue // it has just ended
 		}
@@ -391,7 +392,7 @@ func (a *nodeAPI) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsR
 			cpu := uint64(u.CPU)
 			s.CpuNs, s.Memory, s.MemoryLimit, s.Pids, s.PidsLimit, s.ReadBytes, s.WriteBytes = &cpu, &u.Memory, u.MemoryLimit, &u.Pids, u.PidsLimit, u.ReadBytes, u.WriteBytes
 		}
-		s.NodeMemory, s.NodeCpus = nodeMemory(), uint32(goruntime.NumCPU())
+		s.NodeMemory, s.NodeCpus = usage.NodeMemory(), uint32(goruntime.NumCPU())
 		resp.Tasks = append(resp.Tasks, s)
 	}
 	slices.SortFunc(resp.Tasks, func(a, b *shoalv1.StatsResponse_Task) int { return strings.Compare(a.Name, b.Name) })

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/trace"
 )
 
@@ -26,7 +23,7 @@ func (a *nodeAPI) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceR
 	if err := a.adopted(ctx, m); err != nil {
 		return nil, err
 	}
-	resp, err := a.cfg.Tracer.Walk(ctx, req.Msg, m.traceNode(ctx))
+	resp, err := a.cfg.Tracer.Walk(ctx, req.Msg, m.kernel.TraceNode(ctx, m.ident.Cluster.DataPathPort))
 	if errors.Is(err, trace.ErrRequest) {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
@@ -35,36 +32,4 @@ func (a *nodeAPI) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceR
 	}
 	resp.Node = m.name()
 	return connect.NewResponse(resp), nil
-}
-
-// traceNode describes this node's namespaces, and the other nodes.
-func (m *member) traceNode(ctx context.Context) trace.Node {
-	v := m.data.View()
-	n := ownnet.Places(v)
-	n.VXLANPort, n.Peers = m.ident.Cluster.DataPathPort, map[netip.Addr]string{}
-	if v == nil {
-		return n
-	}
-	for _, p := range v.Peers {
-		for _, a := range overlay.Routers(p.Number) {
-			n.Peers[a] = p.Name
-		}
-	}
-	if m.data.Sockets != nil {
-		if have, err := m.data.Sockets.Look(ctx); err == nil && have.Fault == "" {
-			n.InSocket = have.Balances
-		}
-	}
-	if m.cfg.VIP.Name() == "ipvs" {
-		if have, err := m.data.VIP.Look(ctx); err == nil {
-			backends := map[string][]netip.Addr{}
-			for _, x := range have.Networks {
-				for _, s := range x.Servers {
-					backends[x.Namespace+" "+s.VIP.String()] = s.Takes()
-				}
-			}
-			n.Backends = func(netns string, vip netip.Addr) []netip.Addr { return backends[netns+" "+vip.String()] }
-		}
-	}
-	return n
 }

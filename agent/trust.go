@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -342,4 +343,17 @@ func (m *member) keepLock() error {
 // checkCertificate reports what is wrong with the node's certificate.
 func (m *member) checkCertificate(_ context.Context, _ *doctor.Node, r *doctor.Report) {
 	r.Add("certificate", m.certificateChecks(time.Now())...)
+}
+
+var (
+	descCertFrom = metrics.Desc("certificate_not_before_timestamp_seconds", "When the node's certificate was issued.")
+	descCertEnd  = metrics.Desc("certificate_not_after_timestamp_seconds", "When the node's certificate ends.")
+)
+
+// collectCertificate sends the times of the node's certificate.
+func (m *member) collectCertificate(out metrics.Sink) {
+	if info, ok := m.creds.Info(); ok {
+		out.Gauge(descCertFrom, float64(info.From.Unix()))
+		out.Gauge(descCertEnd, float64(info.Until.Unix()))
+	}
 }

@@ -1,4 +1,5 @@
-package agent
+// Package usage reads how much tasks send and receive, and how much memory the machine has.
+package usage
 
 import (
 	"bytes"
@@ -12,8 +13,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
-// nodeMemory is the memory of this machine, in bytes: sysinfo(2).
-var nodeMemory = sync.OnceValue(func() uint64 {
+// NodeMemory is the memory of this machine, in bytes: sysinfo(2).
+var NodeMemory = sync.OnceValue(func() uint64 {
 	var si unix.Sysinfo_t
 	if unix.Sysinfo(&si) != nil {
 		return 0
@@ -51,9 +52,9 @@ func readLinks(pid int) (l linkCounters, err error) {
 	return l, nil
 }
 
-// readStats reads what 'shoal stats' shows of the network namespace of a process:
+// ReadStats reads what 'shoal stats' shows of the network namespace of a process:
 // readLinks, and the connections of /proc/PID/net/tcp in proc(5).
-func readStats(pid int) (*shoalv1.StatsResponse_Task, error) {
+func ReadStats(pid int) (*shoalv1.StatsResponse_Task, error) {
 	l, err := readLinks(pid)
 	if err != nil {
 		return nil, err

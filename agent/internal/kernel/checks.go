@@ -1,0 +1,42 @@
+package kernel
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/reconcile"
+)
+
+// CheckPlanes reports whether the kernel is as each plane wants it.
+func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report) {
+	for _, p := range k.Data.Planes() {
+		failed, first := 0, ""
+		for _, o := range p.Status() {
+			if o.Phase == reconcile.Failed {
+				if failed++; failed == 1 {
+					first = o.Object + ": " + o.Err
+				}
+			}
+			r.AddObject(&shoalv1.DoctorResponse_Object{Reconciler: p.Name(), Object: o.Object, Phase: string(o.Phase),
+				Op: o.Op, SinceMs: o.Since.UnixMilli(), Error: o.Err, Tries: int32(o.Tries)})
+		}
+		if failed > 0 {
+			if failed > 1 {
+				first += fmt.Sprintf(" (and %d more)", failed-1)
+			}
+			r.Add(p.Name(), doctor.Error("can't set up "+first, ""))
+		} else {
+			r.Add(p.Name(), doctor.OK(fmt.Sprintf("the kernel is up to date; the last pass took %s", p.Last().Elapsed.Round(time.Microsecond))))
+		}
+	}
+}
+
+// CheckConflicts reports kernel objects of other programs that conflict with Shoal's.
+func (k *Reader) CheckConflicts(_ context.Context, _ *doctor.Node, r *doctor.Report) {
+	for _, conflict := range k.Data.Overlay.Remarks() {
+		r.Add("kernel", doctor.Error(conflict, ""))
+	}
+}

@@ -1,0 +1,26 @@
+package agent
+
+import (
+	"path/filepath"
+
+	"github.com/shoalnet/shoal/agent/internal/kernel"
+	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/agent/internal/runner"
+	"github.com/shoalnet/shoal/agent/internal/usage"
+	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/trace"
+)
+
+// build creates the parts that need the node's complete identity, or gossip. It starts nothing.
+func (m *member) build() {
+	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
+	examiner, _ := m.cfg.Tracer.(trace.Examiner)
+	m.tasks = runner.New(runner.Config{
+		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.DataPath(),
+		Search: m.cfg.SearchDomains, Count: m.countTask, Poll: m.cfg.Poll, Examiner: examiner,
+		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
+		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
+	})
+	m.kernel = &kernel.Reader{Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops}
+	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assignment}
+}
