@@ -105,7 +105,7 @@ func (m *member) hear(ctx context.Context, networks []string) {
 	defer cancel()
 	missing := m.g.Heard(wait, networks)
 	err := m.data.Applied(wait)
-	for pause := time.Millisecond; err == nil && m.claims.withheld(networks) && sleep.For(wait, pause); {
+	for pause := time.Millisecond; err == nil && m.claims.Withheld(networks) && sleep.For(wait, pause); {
 		pause = min(2*pause, 100*time.Millisecond)
 	}
 	m.data.Wake() // a verdict may have come just now

@@ -40,7 +40,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Subnets(cfg.HostRoutes),
 		m.CheckMTU,
 		checks.Resolvers(m.dns.FailedResolvers),
-		m.doctorClaims,
+		m.claims.Check,
 		m.kernel.CheckPlanes,
 		m.kernel.CheckDrops,
 		m.kernel.CheckConflicts,

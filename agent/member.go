@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/listen"
@@ -85,7 +86,7 @@ type member struct {
 	cache      *cache.File
 	paths      *paths
 	listeners  findings.Watch
-	claims     *claims
+	claims     *claims.Verifier
 	metrics    *metrics.Registry // the agent's; nil: none
 	requests   requestLog
 	evicted    func(reason string) // told once when the managers no longer know this node
@@ -135,7 +136,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel,
-		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), paths: newPaths(), claims: newClaims(ident.NodeID, log), acked: map[string]spec.TaskStatus{}}
+		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), paths: newPaths(), acked: map[string]spec.TaskStatus{}}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
@@ -298,7 +299,6 @@ func (m *member) asNode(role string) spec.Node {
 // start begins the node's work, once ident is complete.
 func (m *member) start() error {
 	m.loadAssignment()
-	m.loadGiven()
 	g, err := gossip.Open(gossip.Config{
 		NodeID: m.ident.NodeID, Name: m.ident.Name, Number: m.ident.Number, Role: m.ident.Role, Cluster: m.ident.Cluster.ID,
 		Addr: m.ident.Addr, Bind: m.ident.Listen(), Port: m.ident.GossipPort, ControlPort: m.ident.ControlPort, DataDir: m.cfg.DataDir, Log: m.log,
@@ -329,19 +329,22 @@ func (m *member) start() error {
 		Node: m.ident.NodeID, Managers: m.client, Latest: m.latest, Replaced: m.fwd.Replaced,
 		Answered: m.answer, Opened: m.reportAll, Take: m.assign, Evicted: m.evicted, Log: m.log,
 	}
-	m.wg.Go(func() { stream.Run(m.ctx) })
-	m.wg.Go(func() { m.cache.Run(m.ctx) })
+	m.run(stream.Run)
+	m.run(m.cache.Run)
 	m.wg.Go(m.followLoop)
 	m.wg.Go(m.reportLoop)
 	m.wg.Go(m.certLoop)
 	m.wg.Go(m.keepFiles)
 	m.wg.Go(m.imagesLoop)
-	m.wg.Go(func() { m.mover.Run(m.ctx) })
+	m.run(m.mover.Run)
 	m.wg.Go(m.pathLoop)
-	m.wg.Go(m.claimLoop)
-	m.wg.Go(m.keepGiven)
+	m.run(m.claims.Run)
+	m.run(m.claims.Keep)
 	return nil
 }
+
+// run starts a loop that ends with the member.
+func (m *member) run(loop func(context.Context)) { m.wg.Go(func() { loop(m.ctx) }) }
 
 // stop ends every goroutine of the member, and leaves tasks and kernel state.
 func (m *member) stop() {

@@ -18,7 +18,7 @@ func (m *member) collectors() []metrics.Collector {
 		m.kernel.DropsCollector(m.ctx),
 		metrics.Peer(m.peer.Stats),
 		m.collectCertificate,
-		m.collectClaims,
+		m.claims.Collect,
 		m.collectDisk,
 	}
 }

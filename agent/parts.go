@@ -3,6 +3,7 @@ package agent
 import (
 	"path/filepath"
 
+	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/runner"
@@ -23,4 +24,9 @@ func (m *member) build() {
 	})
 	m.kernel = &kernel.Reader{Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops}
 	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assignment}
+	m.claims = claims.New(claims.Config{
+		Cluster: m.ident.Cluster.ID, Node: m.ident.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
+		Assignment: m.assignment, Changed: m.data.Wake, Log: m.log,
+		Saved: func(err error) { m.kept.note("address owners", err) },
+	})
 }

@@ -47,13 +47,12 @@ func (m sources) Assigned() *dataplane.Assignment {
 
 // Claims implements dataplane.Sources.
 func (m sources) Claims() (refused func(spec.Endpoint) bool) {
-	m.claims.begin()
-	return m.claims.refused
+	return m.claims.Begin()
 }
 
 // Check implements dataplane.Sources.
 func (m sources) Check(v *spec.View) {
-	m.claims.end(v)
+	m.claims.End(v)
 	m.paths.follow(v)
 	m.paths.darken(v)
 }
@@ -83,3 +82,6 @@ func (m sources) Gone(ctx context.Context, gone map[string][]netip.Addr) {
 		}
 	}
 }
+
+// StandIn implements dataplane.StandIns.
+func (m sources) StandIn(e spec.Endpoint) []spec.Endpoint { return m.claims.StandIn(e) }

@@ -1,31 +1,17 @@
-package agent
+// Package claims checks with the managers the endpoints that other nodes announce.
+package claims
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/checksum"
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/wake"
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/durable"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -343,202 +329,9 @@ func (c *claims) wrongs() map[string]int {
 	return out
 }
 
-// claimLoop asks the managers.
-func (m *member) claimLoop() {
-	t := time.NewTicker(claimAgain)
-	defer t.Stop()
-	failed, disputed := false, false
-	for ticks := rand.N(claimRest); ; {
-		old := false
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-m.claims.wake:
-		case <-t.C:
-			ticks++
-			disputed = disputed && m.claims.disputed()
-			if old = !m.assignment().IsLarge() || ticks%claimRest == 0 || disputed; !old {
-				continue
-			}
-		}
-		keys, eps := m.claims.take(old)
-		if len(keys) == 0 {
-			continue
-		}
-		asked := time.Now()
-		no, err := m.askClaims(eps)
-		if err != nil && !failed && m.assignment().IsLarge() {
-			m.claims.rested(asked)
-		}
-		failed, disputed = err != nil, disputed || len(no) > 0
-		if m.ctx.Err() != nil {
-			return
-		}
-		if m.claims.answered(keys, eps, no, err, time.Now()) {
-			m.data.Wake() // which asks about what is left
-		}
-		if err != nil {
-			m.log.Debug("can't verify endpoints with the managers", "endpoints", len(eps), "error", err)
-			sleep.For(m.ctx, 100*time.Millisecond)
-			wake.Up(m.claims.wake)
-		}
-	}
-}
-
-// keptGiven is given.json: claims that the managers said to be right, and who asked.
-type keptGiven struct {
-	Cluster string      `json:"cluster"`
-	Node    string      `json:"node"`
-	Given   []keptClaim `json:"given"`
-	Sum     string      `json:"sum,omitempty"` // see checksum.Compact
-}
-
-type keptClaim struct {
-	On string `json:"on"` // node's ID
-	spec.Endpoint
-}
-
-func encodeGiven(eps []spec.Endpoint, cluster, node string) ([]byte, error) {
-	k := keptGiven{Cluster: cluster, Node: node, Given: []keptClaim{}}
-	for _, e := range eps {
-		k.Given = append(k.Given, keptClaim{e.Node, e})
-	}
-	b, err := json.Marshal(k)
-	if err != nil {
-		return nil, err
-	}
-	return checksum.Compact.Add(b), nil
-}
-
-func decodeGiven(b []byte, cluster, node string) ([]spec.Endpoint, error) {
-	var k keptGiven
-	if err := json.Unmarshal(b, &k); err != nil {
-		return nil, fmt.Errorf("damaged: %w", err)
-	}
-	if err := checksum.Compact.Check(b, k.Sum); err != nil {
-		return nil, err
-	}
-	if k.Cluster != cluster || k.Node != node {
-		return nil, fmt.Errorf("it belongs to node %s in cluster %s", k.Node, k.Cluster)
-	}
-	var out []spec.Endpoint
-	for _, c := range k.Given {
-		c.Endpoint.Node = c.On
-		out = append(out, c.Endpoint)
-	}
-	return out, nil
-}
-
-func givenPath(dataDir string) string { return filepath.Join(dataDir, "given.json") }
-
-func (m *member) givenPath() string { return givenPath(m.cfg.DataDir) }
-
-// loadGiven takes what an agent before this one was told of claims. Without it nobody is
-// known to have what he says, until a manager answers.
-func (m *member) loadGiven() {
-	b, err := os.ReadFile(m.givenPath())
-	if errors.Is(err, os.ErrNotExist) {
-		return
-	}
-	var eps []spec.Endpoint
-	if err == nil {
-		eps, err = decodeGiven(b, m.ident.Cluster.ID, m.ident.NodeID)
-	}
-	if err != nil {
-		m.log.Warn("no valid cache of address owners; using none until a manager responds", "file", m.givenPath(), "error", err)
-		return
-	}
-	m.claims.remember(eps)
-}
-
-// keepGiven keeps what the managers said of claims, and at the end what they said last. It
-// costs what there is, not what changed: less than a twentieth of the time goes into it.
-func (m *member) keepGiven() {
-	const every, share = 2 * time.Second, 20
-	defer m.saveGiven()
-	for wait := every; sleep.For(m.ctx, wait); {
-		began := time.Now()
-		m.saveGiven()
-		wait = max(every, share*time.Since(began))
-	}
-}
-
-func (m *member) saveGiven() {
-	eps, news := m.claims.given()
-	if !news {
-		return
-	}
-	m.mu.Lock()
-	cluster, node := m.ident.Cluster.ID, m.ident.NodeID
-	m.mu.Unlock()
-	b, err := encodeGiven(eps, cluster, node)
-	if err == nil {
-		err = durable.WriteFile(m.givenPath(), b)
-	}
-	if m.kept.note("address owners", err); err != nil {
-		m.claims.keepAgain()
-	}
-}
-
 // keepAgain has given tell everything again.
 func (c *claims) keepAgain() {
 	c.mu.Lock()
 	c.news = true
 	c.mu.Unlock()
-}
-
-func (m *member) askClaims(eps []spec.Endpoint) (no map[uint32]bool, err error) {
-	req := &shoalv1.CheckEndpointsRequest{Node: m.ident.NodeID}
-	for _, e := range eps {
-		x := &shoalv1.CheckEndpointsRequest_Claim{Node: e.Node, Task: e.Task, TaskName: e.TaskName, Service: e.Service, Network: e.Network, Aliases: e.Aliases}
-		for _, a := range e.Addrs {
-			x.Addrs = append(x.Addrs, a.String())
-		}
-		req.Claims = append(req.Claims, x)
-	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.assignment().Patience(claimTimeout))
-	defer cancel()
-	resp, err := m.client.CheckEndpoints(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
-	}
-	no = make(map[uint32]bool, len(resp.Msg.Wrong))
-	for _, i := range resp.Msg.Wrong {
-		no[i] = true
-	}
-	return no, nil
-}
-
-// doctorClaims is doctor's check.
-func (m *member) doctorClaims(_ context.Context, node *doctor.Node, r *doctor.Report) {
-	names := map[string]string{}
-	if v := node.View(); v != nil {
-		for _, p := range v.Peers {
-			names[p.ID] = p.Name
-		}
-	}
-	var out []string
-	for id, n := range m.claims.wrongs() {
-		if names[id] != "" {
-			id = names[id]
-		}
-		out = append(out, fmt.Sprintf("%s (%d)", id, n))
-	}
-	if len(out) == 0 {
-		return
-	}
-	slices.Sort(out)
-	r.Add("endpoints", doctor.Error("nodes announce addresses or replicas that the managers didn't assign to them, and these are ignored: "+strings.Join(out, ", "),
-		"if this continues, the node's key may be stolen: remove the node with 'shoal node rm --force'"))
-}
-
-var descNotGiven = metrics.Desc("endpoints_not_given", "Endpoints on networks of this node that another node says it has, and the managers say it has not.")
-
-// collectClaims sends the number of claims that the managers deny.
-func (m *member) collectClaims(out metrics.Sink) {
-	denied := 0
-	for _, n := range m.claims.wrongs() {
-		denied += n
-	}
-	out.Gauge(descNotGiven, float64(denied))
 }

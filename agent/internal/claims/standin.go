@@ -1,4 +1,4 @@
-package agent
+package claims
 
 import (
 	"slices"
@@ -35,6 +35,3 @@ func (c *claims) standIn(e spec.Endpoint) []spec.Endpoint {
 	}
 	return []spec.Endpoint{was}
 }
-
-// StandIn implements dataplane.StandIns.
-func (m sources) StandIn(e spec.Endpoint) []spec.Endpoint { return m.claims.standIn(e) }

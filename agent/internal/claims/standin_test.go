@@ -1,4 +1,4 @@
-package agent
+package claims
 
 import (
 	"log/slog"
