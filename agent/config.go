@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/gossip"
@@ -248,3 +249,6 @@ func (c Config) validateAddr(flag, addr, example string) error {
 // OwnAddr reports whether an interface of this machine has an address. It is true if the
 // interfaces can't be listed.
 func OwnAddr(a netip.Addr) bool { return identity.OwnAddr(a) }
+
+// Prober asks other nodes for echoes over the data path, and does not wait for them.
+type Prober = paths.Prober

@@ -29,6 +29,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/agent/internal/wake"
@@ -84,7 +85,7 @@ type member struct {
 	assignWake chan struct{} // size 1
 	certWake   chan struct{} // size 1
 	cache      *cache.File
-	paths      *paths
+	paths      *paths.Watcher
 	listeners  findings.Watch
 	claims     *claims.Verifier
 	metrics    *metrics.Registry // the agent's; nil: none
@@ -136,7 +137,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel,
-		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), paths: newPaths(), acked: map[string]spec.TaskStatus{}}
+		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), acked: map[string]spec.TaskStatus{}}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
@@ -216,7 +217,7 @@ func (m *member) managerConfig(fresh bool) (control.ManagerConfig, error) {
 	}
 	return control.ManagerConfig{
 		Node: m.asNode(spec.RoleManager), DataDir: m.cfg.DataDir, Seal: m.sealKey, Fresh: fresh, Voted: m.voted, Peer: m.peer, RaftListener: m.raft,
-		Liveness: m.liveness, Present: present, Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
+		Liveness: m.liveness, Present: paths.Present, Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
 	}, nil
 }
 
@@ -251,6 +252,9 @@ func (m *member) assignment() *assignment.Assignment {
 	a, _ := m.latest()
 	return a
 }
+
+// wakeReports has a report sent soon.
+func (m *member) wakeReports() { wake.Up(m.reportWake) }
 
 // reportAll sends every status again: another leader may not have what the last one was told.
 func (m *member) reportAll() {
@@ -302,7 +306,7 @@ func (m *member) start() error {
 	g, err := gossip.Open(gossip.Config{
 		NodeID: m.ident.NodeID, Name: m.ident.Name, Number: m.ident.Number, Role: m.ident.Role, Cluster: m.ident.Cluster.ID,
 		Addr: m.ident.Addr, Bind: m.ident.Listen(), Port: m.ident.GossipPort, ControlPort: m.ident.ControlPort, DataDir: m.cfg.DataDir, Log: m.log,
-		Tuning: m.cfg.Gossip, Present: present, Keys: m.assignment().GossipKeys(), Signer: m.creds.Signer(),
+		Tuning: m.cfg.Gossip, Present: paths.Present, Keys: m.assignment().GossipKeys(), Signer: m.creds.Signer(),
 	})
 	if err != nil {
 		return err
@@ -337,7 +341,7 @@ func (m *member) start() error {
 	m.wg.Go(m.keepFiles)
 	m.wg.Go(m.imagesLoop)
 	m.run(m.mover.Run)
-	m.wg.Go(m.pathLoop)
+	m.run(m.paths.Run)
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)
 	return nil
@@ -613,10 +617,7 @@ func (m *member) report() error {
 			req.DeadPeers = append(req.DeadPeers, p.Peer.ID)
 		}
 	}
-	dark, _ := m.paths.dark()
-	for _, d := range dark {
-		req.DarkPeers = append(req.DarkPeers, d.id)
-	}
+	m.paths.Report(req)
 	ctx, cancel := context.WithTimeout(m.ctx, m.assignment().Patience(reportTimeout))
 	defer cancel()
 	resp, err := m.client.Report(ctx, connect.NewRequest(req))

@@ -6,6 +6,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/dns"
@@ -28,5 +29,11 @@ func (m *member) build() {
 		Cluster: m.ident.Cluster.ID, Node: m.ident.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
 		Assignment: m.assignment, Changed: m.data.Wake, Log: m.log,
 		Saved: func(err error) { m.kept.note("address owners", err) },
+	})
+	m.paths = paths.New(paths.Config{
+		Instance: m.cfg.Instance, Self: m.self, View: m.data.View, Failed: m.data.Overlay.Failed, Announce: m.g.SetPath,
+		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
+		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
+		Changed: func() { m.data.Wake(); m.wakeReports() },
 	})
 }

@@ -53,8 +53,7 @@ func (m sources) Claims() (refused func(spec.Endpoint) bool) {
 // Check implements dataplane.Sources.
 func (m sources) Check(v *spec.View) {
 	m.claims.End(v)
-	m.paths.follow(v)
-	m.paths.darken(v)
+	m.paths.Follow(v)
 }
 
 // Names implements dataplane.Sources.

@@ -1,8 +1,7 @@
-package agent
+// Package paths finds out whether other nodes can be reached: over VXLAN, with packets of full length, or at all.
+package paths
 
 import (
-	"context"
-	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -10,9 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/wake"
-	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -254,143 +250,5 @@ func (p *paths) darken(v *spec.View) {
 				v.Peers[i].Dark = true
 			}
 		}
-	}
-}
-
-// pathLoop probes, while there is a namespace to probe from, and tells the others
-// of this node's end of the data path.
-func (m *member) pathLoop() {
-	netns := spec.OverlayNetns(m.cfg.Instance, spec.PathNetwork)
-	var conn Prober
-	shut := func() {
-		if conn != nil {
-			conn.Close()
-			conn = nil
-		}
-	}
-	defer shut()
-	var tried time.Time
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-timer.C:
-		}
-		m.tellPath()
-		changed := false
-		if conn != nil {
-			err := conn.Check()
-			if err == nil {
-				err = conn.Read(func(from netip.Addr, seq uint16) {
-					changed = m.paths.answer(from, seq, time.Now()) || changed
-				})
-			}
-			if err != nil {
-				m.log.Debug("VXLAN probes failed", "error", err)
-				shut()
-			}
-		}
-		_, probed := m.paths.dark()
-		if probed == 0 || m.cfg.OpenProber == nil {
-			shut()
-			timer.Reset(pathIdle)
-			continue
-		}
-		timer.Reset(pathTick)
-		if conn == nil {
-			// While there is none, nothing is known: of what was asked before neither.
-			if time.Since(tried) < pathIdle {
-				continue
-			}
-			tried = time.Now()
-			var err error
-			if conn, err = m.cfg.OpenProber(netns); err != nil {
-				conn = nil
-				m.log.Debug("can't send VXLAN probes", "error", err)
-				continue
-			}
-		}
-		probes, dead := m.paths.tick(time.Now())
-		for _, x := range probes {
-			if err := conn.Send(x.to, x.seq); err != nil {
-				m.log.Debug("VXLAN probe failed", "to", x.to, "error", err)
-			}
-		}
-		if changed || dead {
-			m.pathsChanged()
-		}
-	}
-}
-
-// tellPath tells the other nodes of this node's end of the data path.
-func (m *member) tellPath() {
-	mtu := 0
-	if m.cfg.UnderlayMTU != nil {
-		mtu = m.cfg.UnderlayMTU()
-	}
-	m.g.SetPath(mtu, m.answersProbes())
-}
-
-// answersProbes tells whether the namespace that does is made.
-func (m *member) answersProbes() bool {
-	v := m.data.View()
-	if v == nil || !slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge }) {
-		return false
-	}
-	// A network of the View that is shown has been made (see hold), and the
-	// namespace of the probes with it, if nothing was in its way.
-	for _, o := range m.data.Overlay.Failed() {
-		if o.Owner.Kind == overlay.PathOwner {
-			return false
-		}
-	}
-	return true
-}
-
-// pathsChanged says so, and has balancers and managers follow.
-func (m *member) pathsChanged() {
-	if dark, _ := m.paths.dark(); len(dark) == 0 {
-		m.log.Info("all nodes reachable over VXLAN")
-	} else {
-		var names []string
-		for _, d := range dark {
-			names = append(names, fmt.Sprintf("%s (%s)", d.name, d.addr))
-		}
-		m.log.Warn("nodes unreachable over VXLAN", "nodes", strings.Join(names, ", "), "open", m.pathPort())
-	}
-	m.data.Wake()
-	wake.Up(m.reportWake)
-}
-
-// pathPort is what the underlay has to let pass.
-func (m *member) pathPort() string {
-	if m.ident.Cluster.Encrypt {
-		return encryptionPorts(m.cfg)
-	}
-	return fmt.Sprintf("%d/udp", m.ident.Cluster.DataPathPort)
-}
-
-// CheckOwn reports the blocked paths between this node and others. It includes those that the others have told
-// the managers of, because this node may have no reason to probe them.
-func (m *member) CheckOwn(_ context.Context, node *doctor.Node, r *doctor.Report) {
-	dark, n := m.paths.dark()
-	told := slices.DeleteFunc(slices.Clone(node.Cluster().Unreached), func(name string) bool {
-		return slices.ContainsFunc(dark, func(d darkPath) bool { return d.name == name })
-	})
-	if len(dark)+len(told) == 0 {
-		r.Add("paths", doctor.OK(fmt.Sprintf("%d other nodes respond over VXLAN", n)))
-		return
-	}
-	for _, name := range told {
-		r.Add("paths", doctor.Error(fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, node.Self.Name, node.Self.Addr),
-			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", m.pathPort())))
-	}
-	for _, d := range dark {
-		r.Add("paths", doctor.Error(
-			fmt.Sprintf("%s (%s) is unreachable over VXLAN from %s (%s) for %s, so traffic between their tasks is lost",
-				d.name, d.addr, node.Self.Name, node.Self.Addr, time.Since(d.since).Round(time.Second)),
-			fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", m.pathPort(), node.Self.Addr, d.addr)))
 	}
 }

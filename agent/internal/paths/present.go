@@ -1,4 +1,4 @@
-package agent
+package paths
 
 import (
 	"context"
@@ -20,11 +20,11 @@ import (
 // an echo gets a copy of every other echo, too.
 const echoAfter = 20 * time.Millisecond
 
-// present implements gossip.Config's Present. It asks for a TCP connection, and for an
+// Present implements gossip.Config's Present. It asks for a TCP connection, and for an
 // echo: a machine on which no agent works may answer but one of them. Its kernel refuses
 // the connection where nobody listens, and leaves it without an answer where an agent
 // that hangs or has too much to do takes none; echoes are filtered in some networks.
-func present(ctx context.Context, addr netip.AddrPort) bool {
+func Present(ctx context.Context, addr netip.AddrPort) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	asks := []func(context.Context, netip.AddrPort) bool{connects, echoes}

@@ -1,4 +1,4 @@
-package agent
+package paths
 
 import (
 	"context"
@@ -107,13 +107,13 @@ func mtuFindings(self string, devs []string, peers []mtuPeer) []doctor.Finding {
 		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; ")))}
 }
 
-// doctorMTU sends long packets to the nodes that ask selects. It returns those that it tried.
-func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPeer, []doctor.Finding) {
-	v := m.data.View()
-	if v == nil || m.cfg.OpenProber == nil || m.cfg.UnderlayMTU == nil {
+// tryMTU sends long packets to the nodes that ask selects. It returns those that it tried.
+func (w *Watcher) tryMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPeer, []doctor.Finding) {
+	v := w.cfg.View()
+	if v == nil || w.cfg.OpenProber == nil || w.cfg.UnderlayMTU == nil {
 		return nil, nil
 	}
-	own := m.cfg.UnderlayMTU()
+	own := w.cfg.UnderlayMTU()
 	var peers []mtuPeer
 	for _, p := range v.Peers {
 		if len(peers) < mtuPeers && own > 0 && p.MTU > 0 && ask(p) {
@@ -123,7 +123,7 @@ func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtu
 	if len(peers) == 0 {
 		return nil, nil
 	}
-	conn, err := m.cfg.OpenProber(spec.OverlayNetns(m.cfg.Instance, spec.PathNetwork))
+	conn, err := w.cfg.OpenProber(spec.OverlayNetns(w.cfg.Instance, spec.PathNetwork))
 	if err != nil {
 		return nil, nil // the overlay's check says what is wrong with the namespace
 	}
@@ -134,14 +134,14 @@ func (m *member) doctorMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtu
 	}
 	measureMTU(ctx, p, peers, spec.VXLANOverhead(v.Underlay.Addr))
 	devs := []string{"INTERFACE"}
-	if m.cfg.UnderlayDevices != nil {
-		devs = m.cfg.UnderlayDevices()
+	if w.cfg.UnderlayDevices != nil {
+		devs = w.cfg.UnderlayDevices()
 	}
-	return peers, mtuFindings(m.name(), devs, peers)
+	return peers, mtuFindings(w.cfg.Self().Name, devs, peers)
 }
 
 // CheckMTU checks that packets of full length reach the other nodes.
-func (m *member) CheckMTU(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
-	_, sizes := m.doctorMTU(ctx, func(p spec.Peer) bool { return m.paths.works(p.ID) })
+func (w *Watcher) CheckMTU(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
+	_, sizes := w.tryMTU(ctx, func(p spec.Peer) bool { return w.paths.works(p.ID) })
 	r.Add("mtu", sizes...)
 }

@@ -1,4 +1,4 @@
-package agent
+package paths
 
 import (
 	"context"
@@ -10,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/leaktest"
 	"github.com/shoalnet/shoal/internal/nl"
 )
+
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // TestPresent: a machine is there if either of the two ways to ask has an answer.
 func TestPresent(t *testing.T) {
@@ -86,11 +89,11 @@ func TestPresent(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if !present(ctx, netip.MustParseAddrPort("127.0.0.1:1")) {
+	if !Present(ctx, netip.MustParseAddrPort("127.0.0.1:1")) {
 		t.Error("this machine is not there")
 	}
 	cancel()
-	if present(ctx, netip.MustParseAddrPort("127.0.0.1:1")) {
+	if Present(ctx, netip.MustParseAddrPort("127.0.0.1:1")) {
 		t.Error("an answer without a question")
 	}
 }

@@ -1,0 +1,47 @@
+package paths
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Probe returns what is wrong with the path to the node with an ID; nil: nothing is known.
+func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findings.Finding {
+	v := w.cfg.View()
+	if v == nil {
+		return nil
+	}
+	p, ok := v.Peer(node)
+	if !ok || p.ID == v.Self {
+		return nil
+	}
+	id := w.cfg.Self()
+	self, other := fmt.Sprintf("%s (%s)", id.Name, id.DataPath()), fmt.Sprintf("%s (%s)", p.Name, p.Addr)
+	// Echoes pass WireGuard only if all networks do. Otherwise they say nothing about its ports.
+	beside := encrypted && !id.Cluster.Encrypt
+	if beside && w.cfg.Unheard != nil && slices.ContainsFunc(w.cfg.Unheard(), func(a netip.Addr) bool {
+		number, _ := spec.EncryptedNode(a)
+		return number == p.Number
+	}) {
+		return findings.Blocked(self, other, w.encryptionPorts())
+	}
+	tried, sizes := w.tryMTU(ctx, func(x spec.Peer) bool { return x.ID == p.ID && x.Answers })
+	lost := p.Dark
+	if len(tried) > 0 {
+		lost = tried[0].largest == 0
+	}
+	switch {
+	case lost && !beside:
+		return findings.Blocked(self, other, w.pathPort())
+	case p.Dark && !beside: // doctor goes by the regular probes
+		return findings.Lossy(self, other, w.pathPort())
+	case len(sizes) > 0 && sizes[0].Status != "ok":
+		return &findings.Finding{Kind: findings.MTU, Message: sizes[0].Message, Hint: sizes[0].Hint}
+	}
+	return nil
+}

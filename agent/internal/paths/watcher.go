@@ -1,0 +1,180 @@
+package paths
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/overlay"
+	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Config is what a Watcher needs of its node.
+type Config struct {
+	Instance string // prefix of the names of namespaces
+	Self     func() identity.Identity
+	View     func() *spec.View
+	// Failed returns the objects of the overlay that can't be set up.
+	Failed func() []reconcile.ObjectStatus
+	// Announce tells the other nodes this node's MTU, and whether it answers probes.
+	Announce func(mtu int, answers bool)
+	Changed  func() // is called when a path dies or works again
+
+	// The functions below may be nil. See agent.Config.
+	OpenProber      func(netns string) (Prober, error)
+	UnderlayMTU     func() int
+	UnderlayDevices func() []string
+	Unheard         func() []netip.Addr
+
+	EncryptionPort int // the first of WireGuard's two
+	Log            *slog.Logger
+}
+
+// Watcher probes the data path to the nodes with which this one shares networks.
+type Watcher struct {
+	cfg   Config
+	paths *paths
+}
+
+// New returns a Watcher. It probes nobody before Run and Follow.
+func New(cfg Config) *Watcher { return &Watcher{cfg: cfg, paths: newPaths()} }
+
+// Follow takes from a View whom to probe, and marks its peers whose data path is dead.
+func (w *Watcher) Follow(v *spec.View) {
+	w.paths.follow(v)
+	w.paths.darken(v)
+}
+
+// Report adds the nodes whose data path is dead to a report.
+func (w *Watcher) Report(req *shoalv1.ReportRequest) {
+	dark, _ := w.paths.dark()
+	for _, d := range dark {
+		req.DarkPeers = append(req.DarkPeers, d.id)
+	}
+}
+
+// Run probes, while there is a namespace to probe from, and tells the others
+// of this node's end of the data path.
+func (w *Watcher) Run(ctx context.Context) {
+	netns := spec.OverlayNetns(w.cfg.Instance, spec.PathNetwork)
+	var conn Prober
+	shut := func() {
+		if conn != nil {
+			conn.Close()
+			conn = nil
+		}
+	}
+	defer shut()
+	var tried time.Time
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		w.tellPath()
+		changed := false
+		if conn != nil {
+			err := conn.Check()
+			if err == nil {
+				err = conn.Read(func(from netip.Addr, seq uint16) {
+					changed = w.paths.answer(from, seq, time.Now()) || changed
+				})
+			}
+			if err != nil {
+				w.cfg.Log.Debug("VXLAN probes failed", "error", err)
+				shut()
+			}
+		}
+		_, probed := w.paths.dark()
+		if probed == 0 || w.cfg.OpenProber == nil {
+			shut()
+			timer.Reset(pathIdle)
+			continue
+		}
+		timer.Reset(pathTick)
+		if conn == nil {
+			// While there is none, nothing is known: of what was asked before neither.
+			if time.Since(tried) < pathIdle {
+				continue
+			}
+			tried = time.Now()
+			var err error
+			if conn, err = w.cfg.OpenProber(netns); err != nil {
+				conn = nil
+				w.cfg.Log.Debug("can't send VXLAN probes", "error", err)
+				continue
+			}
+		}
+		probes, dead := w.paths.tick(time.Now())
+		for _, x := range probes {
+			if err := conn.Send(x.to, x.seq); err != nil {
+				w.cfg.Log.Debug("VXLAN probe failed", "to", x.to, "error", err)
+			}
+		}
+		if changed || dead {
+			w.pathsChanged()
+		}
+	}
+}
+
+// tellPath tells the other nodes of this node's end of the data path.
+func (w *Watcher) tellPath() {
+	mtu := 0
+	if w.cfg.UnderlayMTU != nil {
+		mtu = w.cfg.UnderlayMTU()
+	}
+	w.cfg.Announce(mtu, w.answersProbes())
+}
+
+// answersProbes tells whether the namespace that does is made.
+func (w *Watcher) answersProbes() bool {
+	v := w.cfg.View()
+	if v == nil || !slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge }) {
+		return false
+	}
+	// A network of the View that is shown has been made (see hold), and the
+	// namespace of the probes with it, if nothing was in its way.
+	for _, o := range w.cfg.Failed() {
+		if o.Owner.Kind == overlay.PathOwner {
+			return false
+		}
+	}
+	return true
+}
+
+// pathsChanged says so, and has balancers and managers follow.
+func (w *Watcher) pathsChanged() {
+	if dark, _ := w.paths.dark(); len(dark) == 0 {
+		w.cfg.Log.Info("all nodes reachable over VXLAN")
+	} else {
+		var names []string
+		for _, d := range dark {
+			names = append(names, fmt.Sprintf("%s (%s)", d.name, d.addr))
+		}
+		w.cfg.Log.Warn("nodes unreachable over VXLAN", "nodes", strings.Join(names, ", "), "open", w.pathPort())
+	}
+	w.cfg.Changed()
+}
+
+// pathPort is what the underlay has to let pass.
+func (w *Watcher) pathPort() string {
+	if w.cfg.Self().Cluster.Encrypt {
+		return w.encryptionPorts()
+	}
+	return fmt.Sprintf("%d/udp", w.cfg.Self().Cluster.DataPathPort)
+}
+
+// encryptionPorts names the ports of WireGuard.
+func (w *Watcher) encryptionPorts() string {
+	return fmt.Sprintf("%d-%d/udp", w.cfg.EncryptionPort, w.cfg.EncryptionPort+1)
+}
