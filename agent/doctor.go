@@ -36,7 +36,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Rules,
 		m.checkDisk,
 		m.paths.CheckOwn,
-		m.doctorEncryption,
+		m.encryption.Check,
 		checks.Subnets(cfg.HostRoutes),
 		m.paths.CheckMTU,
 		checks.Resolvers(m.dns.FailedResolvers),

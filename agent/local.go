@@ -33,7 +33,7 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 		resp.Leader = m.leader()
 		level, waiting := m.assignment().Levels()
 		resp.ClusterLevel, resp.Waiting = int32(level), waiting
-		resp.Encryption, _ = m.encryptionText()
+		resp.Encryption, _ = m.encryption.Text()
 		resp.Locked = errors.As(m.managerFault(), &control.LockedError{})
 		for _, f := range m.diskFaults() {
 			resp.Problems = append(resp.Problems, f.message)

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/claims"
+	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/listen"
@@ -71,15 +72,16 @@ type member struct {
 	client   shoalv1connect.ControlClient // by way of fwd
 	byID     *http.Client                 // calls nodes by their IDs
 
-	g        *gossip.Gossip
-	tasks    *runner.Tasks
-	sessions sessions
-	images   imageKeeper
-	mover    *mover.Mover // nil: the node has no volumes
-	dns      *dns.Server
-	kernel   *kernel.Reader
-	traffic  *usage.Traffic
-	data     *dataplane.Dataplane
+	g          *gossip.Gossip
+	tasks      *runner.Tasks
+	sessions   sessions
+	images     imageKeeper
+	mover      *mover.Mover // nil: the node has no volumes
+	dns        *dns.Server
+	kernel     *kernel.Reader
+	traffic    *usage.Traffic
+	encryption *encryption.Status
+	data       *dataplane.Dataplane
 
 	reportWake chan struct{} // size 1
 	assignWake chan struct{} // size 1
@@ -116,8 +118,6 @@ type member struct {
 	remaking   bool   // the manager's store is being replaced: none may start
 	stopMgr    context.CancelFunc
 	mgrDone    chan struct{}
-	encrypts   encrypts
-	announced  atomic.Pointer[spec.PeerKeys] // as last seen in the kernel
 	assigned   *assignment.Assignment
 	fresh      bool  // assigned came from the managers since the start
 	halting    bool  // its machine goes down
@@ -149,7 +149,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 		Saved: func(err error) { m.kept.note("assignment", err) },
 	})
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Sockets: cfg.Sockets, Policy: cfg.Policy,
-		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.Passed(plane, p); m.observed() }, Log: log})
+		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.Passed(plane, p); m.encryption.Observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
 	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
@@ -576,7 +576,7 @@ func (m *member) report() error {
 		ControlPort: int32(m.ident.ControlPort), GossipPort: int32(m.ident.GossipPort), DataPath: m.cfg.VIP.Name(), Platform: platform,
 		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(cmp.Or(m.cfg.CPUs, goruntime.NumCPU())) * 1e9, Memory: int64(min(usage.NodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
 	req.Containers, req.ContainersWhy = m.images.state()
-	m.reportEncryption(req)
+	m.encryption.Report(req)
 	req.ImagesSum, req.Images = m.images.toReport()
 	req.TasksKnown = m.tasks.Known() // before: what it says is in what follows
 	sent := m.tasks.Statuses()

@@ -4,12 +4,14 @@ import (
 	"path/filepath"
 
 	"github.com/shoalnet/shoal/agent/internal/claims"
+	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
 
@@ -35,5 +37,10 @@ func (m *member) build() {
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.wakeReports() },
+	})
+	m.encryption = encryption.New(encryption.Config{
+		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
+		Unheard: m.cfg.Unheard, All: m.ident.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.wakeReports,
+		Keys: func() spec.Encryption { return m.assignment().Encryption() },
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/dataplane"
@@ -26,10 +25,8 @@ func (m sources) Here() dataplane.Here {
 		m.say()
 		m.publishMu.Unlock()
 	}
-	port, keys := m.cfg.EncryptionPort, m.assignment().Encryption()
-	if m.encrypts.check(m.cfg, keys.On(), time.Now()) != nil {
-		port = 0
-	}
+	keys := m.assignment().Encryption()
+	port := m.encryption.Port(keys)
 	return dataplane.Here{
 		Underlay:   spec.Underlay{Addr: m.ident.DataPath(), VXLANPort: m.ident.Cluster.DataPathPort, EncryptionPort: port},
 		Encryption: keys, EncryptAll: m.ident.Cluster.Encrypt,

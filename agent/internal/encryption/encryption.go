@@ -1,0 +1,182 @@
+// Package encryption tells the managers and the user whether WireGuard works on a node, and which keys it has.
+package encryption
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/overlay"
+	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Overlay is the overlay's reconciler, which has the node's WireGuard devices.
+type Overlay interface {
+	Seen() *overlay.State
+	Failed() []reconcile.ObjectStatus
+}
+
+// Config is what a Status needs of its node.
+type Config struct {
+	// The first four fields are those of agent.Config.
+	EncryptionPort     int
+	WireGuard          func() error
+	WireGuardInstalled func() error
+	Unheard            func() []netip.Addr
+
+	All     bool                   // the cluster encrypts all networks
+	Keys    func() spec.Encryption // returns which keys the cluster uses
+	Overlay Overlay
+	Changed func() // is called when the node has other keys
+}
+
+// Status knows whether a node can take part in encrypted networks, and with which keys.
+type Status struct {
+	cfg       Config
+	encrypts  encrypts
+	announced atomic.Pointer[spec.PeerKeys] // as last seen in the kernel
+}
+
+// New returns the Status of a node.
+func New(cfg Config) *Status { return &Status{cfg: cfg} }
+
+// Port returns the first of WireGuard's ports, or 0 if the node can't use WireGuard.
+func (s *Status) Port(keys spec.Encryption) int {
+	if s.encrypts.check(s.cfg, keys.On(), time.Now()) != nil {
+		return 0
+	}
+	return s.cfg.EncryptionPort
+}
+
+// probeAgain is how long a node without WireGuard waits before it looks again, while the
+// cluster has encrypted networks: somebody may load the module.
+const probeAgain = 15 * time.Second
+
+// encrypts tells whether the node can take part in encrypted networks.
+type encrypts struct {
+	mu    sync.Mutex
+	asked time.Time // zero: never
+	err   error
+}
+
+// check returns why the node can't; nil: it can. The kernel is only asked once the cluster needs
+// it. Until then the node goes by what is installed.
+func (e *encrypts) check(c Config, needed bool, now time.Time) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if c.WireGuard == nil {
+		return errors.New("encryption is disabled by --encryption-port 0")
+	}
+	if e.asked.IsZero() && !needed && c.WireGuardInstalled != nil {
+		return c.WireGuardInstalled()
+	}
+	if e.asked.IsZero() || e.err != nil && needed && now.Sub(e.asked) >= probeAgain {
+		e.err, e.asked = c.WireGuard(), now
+	}
+	return e.err
+}
+
+// cantEncrypt returns why this node can't take part in encrypted networks; nil: it can. A node
+// that has WireGuard, but can't make its device, can't either.
+func (s *Status) cantEncrypt() error {
+	e := s.cfg.Keys()
+	if err := s.encrypts.check(s.cfg, e.On(), time.Now()); err != nil {
+		return err
+	}
+	if !e.On() || len(s.encryptionKeys()) > 0 {
+		return nil
+	}
+	for _, f := range s.cfg.Overlay.Failed() {
+		if strings.Contains(f.Object, "device "+overlay.WireGuardPrefix) {
+			return errors.New(f.Err)
+		}
+	}
+	return nil
+}
+
+// encryptionKeys returns the public keys of this node's devices.
+func (s *Status) encryptionKeys() []spec.EncryptionKey {
+	if seen := s.cfg.Overlay.Seen(); seen != nil {
+		return seen.Keys()
+	}
+	return nil
+}
+
+// Report adds what the managers need to know for encrypted networks.
+func (s *Status) Report(r *shoalv1.ReportRequest) {
+	if err := s.cantEncrypt(); err != nil {
+		r.EncryptsWhy = err.Error()
+		return
+	}
+	r.Encrypts, r.EncryptionKeys = true, api.EncryptionKeys(s.encryptionKeys())
+}
+
+// Text tells how encrypted networks work on this node.
+func (s *Status) Text() (text string, ok bool) {
+	if err := s.cantEncrypt(); err != nil {
+		return "this node runs no tasks on encrypted networks: " + err.Error(), false
+	}
+	switch e := s.cfg.Keys(); {
+	case !e.On():
+		return "WireGuard (no network is encrypted)", true
+	case s.cfg.All:
+		return fmt.Sprintf("WireGuard, for all networks, with keys of generation %d", e.Use), true
+	default:
+		return fmt.Sprintf("WireGuard, with keys of generation %d", e.Use), true
+	}
+}
+
+// Check checks the node's WireGuard, and names the nodes that don't answer by it.
+func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	text, ok := s.Text()
+	switch {
+	case !ok && s.cfg.Keys().On():
+		r.Add("encryption", doctor.Warn(text, ""))
+		return
+	case s.cfg.Unheard == nil || !ok:
+		r.Add("encryption", doctor.OK(text))
+		return
+	}
+	var silent []string
+	v := n.View()
+	for _, a := range s.cfg.Unheard() {
+		number, _ := spec.EncryptedNode(a)
+		if v == nil {
+			continue
+		}
+		for _, p := range v.Peers {
+			if p.Number == number && p.Liveness == spec.PeerAlive && !slices.Contains(silent, p.Name) {
+				silent = append(silent, p.Name)
+			}
+		}
+	}
+	if len(silent) == 0 {
+		r.Add("encryption", doctor.OK(text))
+		return
+	}
+	slices.Sort(silent)
+	r.Add("encryption", doctor.Error(fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
+		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", s.cfg.EncryptionPort, s.cfg.EncryptionPort+1)))
+}
+
+// Observed wakes the reports when the node has other keys: nobody can send to it before the
+// others know them.
+func (s *Status) Observed() {
+	seen := s.cfg.Overlay.Seen()
+	if seen == nil {
+		return
+	}
+	if was := s.announced.Swap(&seen.PublicKeys); was == nil || *was != seen.PublicKeys {
+		s.cfg.Changed()
+	}
+}
