@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	goruntime "runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -14,90 +13,11 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/images"
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// platform is what images for this node are for (OCI image index, GOOS/GOARCH).
-const platform = goruntime.GOOS + "/" + goruntime.GOARCH
-
-const (
-	containersEvery = 5 * time.Second  // between looks at whether containers can run
-	imagesEvery     = 10 * time.Minute // between looks for images that nobody uses
-)
-
-// imageKeeper watches what runs containers, and removes images that nobody uses.
-type imageKeeper struct {
-	mu  sync.Mutex
-	ok  bool
-	why string
-
-	held []*shoalv1.HeldImage // the latest first
-	sum  uint64               // of held; 0: there are none
-	told uint64               // sum of the list that the leader has
-}
-
-// state is what the managers are told.
-func (k *imageKeeper) state() (ok bool, why string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.ok, k.why
-}
-
-// imagesLoop keeps imageKeeper true until ctx ends; changed is called when what the
-// managers should know did.
-func (m *member) imagesLoop() {
-	if s, ok := m.cfg.Images.(runtime.SharedImages); ok {
-		s.UseNodes(m)
-		defer s.UseNodes(nil)
-	}
-	look := func() {
-		ok, why := images.Health(m.ctx, m.cfg.Images)
-		if ok {
-			why = ""
-		}
-		m.images.mu.Lock()
-		changed := m.images.ok != ok || m.images.why != why
-		m.images.ok, m.images.why = ok, why
-		m.images.mu.Unlock()
-		if changed && m.ctx.Err() == nil {
-			m.log.Info("containers", "can_run", ok, "why_not", why)
-			wake.Up(m.reportWake)
-		}
-		if ok {
-			m.lookAtImages(m.ctx)
-		}
-	}
-	if m.cfg.Volumes != nil {
-		if err := m.cfg.Volumes.Sweep(); err != nil {
-			m.log.Warn("can't remove volumes left by a crash", "error", err)
-		}
-	}
-	look()
-	if m.cfg.Images == nil {
-		return
-	}
-	every := min(imagesEvery, max(m.cfg.ImageTTL, containersEvery))
-	next := time.Now().Add(every)
-	for sleep.For(m.ctx, containersEvery) {
-		look()
-		if ok, _ := m.images.state(); !ok || m.cfg.ImageTTL <= 0 || time.Now().Before(next) {
-			continue
-		}
-		next = time.Now().Add(every)
-		gone, bytes, err := m.cfg.Images.PruneImages(m.ctx, true, m.cfg.ImageTTL, true)
-		if err != nil {
-			m.log.Warn("can't remove unused images", "error", err)
-		}
-		if len(gone) > 0 {
-			m.log.Info("removed unused images", "images", gone, "unused_for", m.cfg.ImageTTL, "bytes", bytes)
-		}
-	}
-}
 
 // imageStore is the node's, or an error for the caller.
 func (a *nodeAPI) imageStore() (runtime.Images, error) {
@@ -374,4 +294,11 @@ func (c chunks) Write(b []byte) (int, error) {
 		n += len(p)
 	}
 	return n, nil
+}
+
+// tellImages has the leader know this node's images.
+func (a *nodeAPI) tellImages(ctx context.Context) {
+	if m := a.current(); m != nil {
+		m.images.Tell(ctx)
+	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
@@ -75,7 +76,7 @@ type member struct {
 	g          *gossip.Gossip
 	tasks      *runner.Tasks
 	sessions   sessions
-	images     imageKeeper
+	images     *images.Keeper
 	mover      *mover.Mover // nil: the node has no volumes
 	dns        *dns.Server
 	kernel     *kernel.Reader
@@ -339,7 +340,10 @@ func (m *member) start() error {
 	m.wg.Go(m.reportLoop)
 	m.wg.Go(m.certLoop)
 	m.wg.Go(m.keepFiles)
-	m.wg.Go(m.imagesLoop)
+	m.run(func(ctx context.Context) {
+		m.sweepVolumes() // before the node reports that it runs containers
+		m.images.Run(ctx)
+	})
 	m.run(m.mover.Run)
 	m.run(m.paths.Run)
 	m.run(m.claims.Run)
@@ -575,9 +579,8 @@ func (m *member) report() error {
 	req := &shoalv1.ReportRequest{Node: m.ident.NodeID, Tasks: map[string]*shoalv1.TaskStatus{}, Addr: m.ident.Addr.String(),
 		ControlPort: int32(m.ident.ControlPort), GossipPort: int32(m.ident.GossipPort), DataPath: m.cfg.VIP.Name(), Platform: platform,
 		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(cmp.Or(m.cfg.CPUs, goruntime.NumCPU())) * 1e9, Memory: int64(min(usage.NodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
-	req.Containers, req.ContainersWhy = m.images.state()
+	m.images.Report(req)
 	m.encryption.Report(req)
-	req.ImagesSum, req.Images = m.images.toReport()
 	req.TasksKnown = m.tasks.Known() // before: what it says is in what follows
 	sent := m.tasks.Statuses()
 	failed := slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed())
@@ -626,11 +629,28 @@ func (m *member) report() error {
 	}
 	m.answer()
 	m.mover.Changed(resp.Msg.VolumesIndex)
-	if m.images.reported(req.ImagesSum, resp.Msg.WantImages); resp.Msg.WantImages {
-		wake.Up(m.reportWake)
-	}
+	m.images.Reported(req, resp.Msg)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.Copy(m.acked, sent)
 	return nil
+}
+
+// platform is what images for this node are for (OCI image index, GOOS/GOARCH).
+const platform = goruntime.GOOS + "/" + goruntime.GOARCH
+
+// dial returns a client for the images and volumes of another node. It asks for no compression: most layers are
+// compressed already, and a local network is faster than gzip.
+func (m *member) dial(node string) shoalv1connect.NodeClient {
+	return shoalv1connect.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
+}
+
+// sweepVolumes removes the volumes that a crash has left half made or half removed.
+func (m *member) sweepVolumes() {
+	if m.cfg.Volumes == nil {
+		return
+	}
+	if err := m.cfg.Volumes.Sweep(); err != nil {
+		m.log.Warn("can't remove volumes left by a crash", "error", err)
+	}
 }

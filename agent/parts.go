@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
+	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
@@ -42,5 +43,9 @@ func (m *member) build() {
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
 		Unheard: m.cfg.Unheard, All: m.ident.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.wakeReports,
 		Keys: func() spec.Encryption { return m.assignment().Encryption() },
+	})
+	m.images = images.New(images.Config{
+		Node: m.ident.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
+		Changed: m.wakeReports, Log: m.log,
 	})
 }

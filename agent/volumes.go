@@ -16,7 +16,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -68,10 +67,7 @@ func (a *nodeAPI) volumeUsers(ctx context.Context, name string, running bool) ([
 func newMover(a *nodeAPI, m *member) *mover.Mover {
 	return mover.New(mover.Config{
 		Node: m.ident.NodeID, Store: a.cfg.Volumes, Managers: m.client, Users: a.volumeUsers, Log: m.log,
-		Dial: func(node string) shoalv1connect.NodeClient {
-			// A local network is faster than gzip.
-			return shoalv1connect.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
-		},
+		Dial: m.dial,
 		Pull: func(ctx context.Context, c spec.Container) error {
 			s := spec.TaskSpec{Container: c, Command: []string{"true"}} // an image may have no command
 			_, err := a.cfg.Runtime.Prepare(ctx, runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}, func(string) {})

@@ -1,0 +1,108 @@
+package images
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime"
+)
+
+const (
+	containersEvery = 5 * time.Second  // between looks at whether containers can run
+	imagesEvery     = 10 * time.Minute // between looks for images that nobody uses
+)
+
+// Managers is the call that a Keeper makes to the leader.
+type Managers interface {
+	FindImage(context.Context, *connect.Request[shoalv1.FindImageRequest]) (
+		*connect.Response[shoalv1.FindImageResponse], error)
+}
+
+// Config is what a Keeper needs of its node.
+type Config struct {
+	Node     string         // ID
+	Store    runtime.Images // nil: the node runs no containers
+	TTL      time.Duration  // how long an unused image stays; 0: for ever
+	Managers Managers
+	Dial     func(node string) shoalv1connect.NodeClient // returns a client of another node, by its ID
+	Changed  func()                                      // is called when the managers should get a report
+	Log      *slog.Logger
+}
+
+// Keeper watches what runs containers, and removes images that nobody uses.
+type Keeper struct {
+	cfg   Config
+	ended atomic.Bool // the context of Run has ended
+
+	mu  sync.Mutex
+	ok  bool
+	why string
+
+	held []*shoalv1.HeldImage // the latest first
+	sum  uint64               // of held; 0: there are none
+	told uint64               // sum of the list that the leader has
+}
+
+// New returns the Keeper of a node.
+func New(cfg Config) *Keeper { return &Keeper{cfg: cfg} }
+
+// state is what the managers are told.
+func (k *Keeper) state() (ok bool, why string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.ok, k.why
+}
+
+// Run follows the node's images, and removes unused ones, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { k.ended.Store(true) })
+	if s, ok := k.cfg.Store.(runtime.SharedImages); ok {
+		s.UseNodes(k)
+		defer s.UseNodes(nil)
+	}
+	look := func() {
+		ok, why := Health(ctx, k.cfg.Store)
+		if ok {
+			why = ""
+		}
+		k.mu.Lock()
+		changed := k.ok != ok || k.why != why
+		k.ok, k.why = ok, why
+		k.mu.Unlock()
+		if changed && ctx.Err() == nil {
+			k.cfg.Log.Info("containers", "can_run", ok, "why_not", why)
+			k.cfg.Changed()
+		}
+		if ok {
+			k.lookAtImages(ctx)
+		}
+	}
+	look()
+	if k.cfg.Store == nil {
+		return
+	}
+	every := min(imagesEvery, max(k.cfg.TTL, containersEvery))
+	next := time.Now().Add(every)
+	for sleep.For(ctx, containersEvery) {
+		look()
+		if ok, _ := k.state(); !ok || k.cfg.TTL <= 0 || time.Now().Before(next) {
+			continue
+		}
+		next = time.Now().Add(every)
+		gone, bytes, err := k.cfg.Store.PruneImages(ctx, true, k.cfg.TTL, true)
+		if err != nil {
+			k.cfg.Log.Warn("can't remove unused images", "error", err)
+		}
+		if len(gone) > 0 {
+			k.cfg.Log.Info("removed unused images", "images", gone, "unused_for", k.cfg.TTL, "bytes", bytes)
+		}
+	}
+}
