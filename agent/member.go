@@ -32,6 +32,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/agent/internal/wake"
@@ -92,7 +93,7 @@ type member struct {
 	listeners  findings.Watch
 	claims     *claims.Verifier
 	metrics    *metrics.Registry // the agent's; nil: none
-	requests   requestLog
+	requests   *requestlog.Log
 	evicted    func(reason string) // told once when the managers no longer know this node
 
 	ctx    context.Context
@@ -316,7 +317,8 @@ func (m *member) start() error {
 	m.g = g // the Manager and the Forwarder may run already, and look
 	m.mu.Unlock()
 	m.build()
-	m.startRequests()
+	m.requests.Load()
+	m.run(m.requests.Run)
 	m.tasks.Begin(m.ctx, m)
 
 	m.wg.Go(func() {

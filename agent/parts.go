@@ -9,6 +9,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/dns"
@@ -19,10 +20,13 @@ import (
 // build creates the parts that need the node's complete identity, or gossip. It starts nothing.
 func (m *member) build() {
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
+	m.requests = requestlog.New(requestlog.Config{
+		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance, Assignment: m.assignment, Log: m.log,
+	})
 	examiner, _ := m.cfg.Tracer.(trace.Examiner)
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.DataPath(),
-		Search: m.cfg.SearchDomains, Count: m.countTask, Poll: m.cfg.Poll, Examiner: examiner,
+		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: examiner,
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
 	})

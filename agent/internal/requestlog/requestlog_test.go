@@ -1,4 +1,4 @@
-package agent
+package requestlog
 
 import (
 	"context"
@@ -29,13 +29,14 @@ func TestRequestsAcrossRestarts(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, c := range []struct{ kernel, want uint64 }{{1000, 0}, {1007, 7}, {1010, 10}} {
-		m := &member{ctx: ended, log: slog.New(slog.DiscardHandler), assigned: &assignment.Assignment{},
-			cfg: Config{Requests: acceptedSoFar(c.kernel), RequestsFile: file}}
-		m.assigned.Tasks = []spec.Task{replica}
-		m.startRequests()
-		m.wg.Wait()
+		a := &assignment.Assignment{}
+		a.Tasks = []spec.Task{replica}
+		l := New(Config{Reader: acceptedSoFar(c.kernel), File: file, Log: slog.New(slog.DiscardHandler),
+			Assignment: func() *assignment.Assignment { return a }})
+		l.Load()
+		l.Run(ended)
 		var got uint64
-		for _, minute := range m.requests.history.Of("web", time.Now()) {
+		for _, minute := range l.history.Of("web", time.Now()) {
 			got += minute.Accepted
 		}
 		if got != c.want {
