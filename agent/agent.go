@@ -32,7 +32,6 @@ type Agent struct {
 	lock    *disk.DirLock
 	evict   chan string
 	metrics *metrics.Registry
-	lending chan struct{} // holds one for each part of an image that is being sent to a node
 
 	mu      sync.Mutex   // held over init, join and leave
 	memberR sync.RWMutex // guards what follows, which only the holder of mu changes
@@ -68,7 +67,7 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.NodeName != "" && ident.Name != cfg.NodeName {
 		cfg.Log.Warn("ignoring --node-name, because the node is in a cluster; rename it with 'shoal node update --name'", "name", ident.Name, "node_name_flag", cfg.NodeName)
 	}
-	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, ident: ident, unfit: unfit, evict: make(chan string, 1), lending: make(chan struct{}, maxLent)}
+	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, ident: ident, unfit: unfit, evict: make(chan string, 1)}
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	return a, nil
 }
@@ -310,18 +309,20 @@ func (a *Agent) need(ctx context.Context) (*member, error) {
 // network.
 func (a *Agent) handler(local bool) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/shoal.v1.Control/", func(w http.ResponseWriter, r *http.Request) {
-		m, err := a.need(r.Context())
-		if err != nil {
-			_ = connect.NewErrorWriter().Write(w, r, err)
-			return
+	inCluster := func(part func(*member) http.Handler) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			m, err := a.need(r.Context())
+			if err != nil {
+				_ = connect.NewErrorWriter().Write(w, r, err)
+				return
+			}
+			part(m).ServeHTTP(w, r)
 		}
-		m.fwd.ServeHTTP(w, r)
-	})
+	}
+	mux.Handle("/shoal.v1.Control/", inCluster(func(m *member) http.Handler { return m.fwd }))
+	mux.Handle("/shoal.v1.Node/", inCluster(func(m *member) http.Handler { return m.api }))
 	mux.HandleFunc(healthPattern, a.health)
 	mux.HandleFunc("GET /health/{port}", a.health)
-	nodePath, nodeHandler := shoalv1connect.NewNodeHandler(&nodeAPI{a}, peer.CompressLarge(), connect.WithInterceptors(peer.Owner{}))
-	mux.Handle(nodePath, a.routeToNode(nodeHandler))
 	if local {
 		mux.Handle(shoalv1connect.NewLocalHandler(&localAPI{a}, peer.CompressLarge()))
 		// Who may use the socket may look where the agent's time goes.

@@ -12,12 +12,14 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/overlay"
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/policy"
 	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/runtime"
@@ -252,3 +254,10 @@ func OwnAddr(a netip.Addr) bool { return identity.OwnAddr(a) }
 
 // Prober asks other nodes for echoes over the data path, and does not wait for them.
 type Prober = paths.Prober
+
+// NodeHeader is peer's.
+const NodeHeader = peer.NodeHeader
+
+// ExitHeader, of an error of Exec, is the exit status of what did not come to
+// run.
+const ExitHeader = nodeapi.ExitHeader

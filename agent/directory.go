@@ -3,8 +3,12 @@ package agent
 import (
 	"context"
 	"crypto"
+	"fmt"
 	"maps"
+	"net"
+	"net/netip"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -152,4 +156,30 @@ func (a *Agent) Heard() (h Heard) {
 		h = Heard{m.assigned.Index, m.g.Stats().Deltas}
 	}
 	return h
+}
+
+// controlAddr finds where a node listens, by gossip or the last assignment.
+func (m *member) controlAddr(id string) (string, error) {
+	for _, p := range m.g.Snapshot().Members {
+		if p.Peer.ID == id {
+			if p.Liveness == spec.PeerDead {
+				return "", fmt.Errorf("node %s is down", p.Name)
+			}
+			return netip.AddrPortFrom(p.Addr, uint16(p.ControlPort)).String(), nil
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.assigned != nil {
+		for _, n := range m.assigned.Nodes {
+			// A manager of a large cluster has no gossip of most nodes, but their status.
+			if n.ID == id && n.Status == spec.NodeDown && m.assigned.Large && m.manager != nil {
+				return "", fmt.Errorf("node %s is down", n.Name)
+			}
+			if n.ID == id {
+				return net.JoinHostPort(n.Addr.String(), strconv.Itoa(n.ControlPort)), nil
+			}
+		}
+	}
+	return "", fmt.Errorf("this node doesn't know node %s", id)
 }

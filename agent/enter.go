@@ -88,7 +88,7 @@ func (a *Agent) newMember(ident *identity.Identity, creds *peer.Credentials) (*m
 	if err != nil {
 		return nil, err
 	}
-	m.evicted, m.metrics, m.mover = a.evicted, a.metrics, newMover(&nodeAPI{a}, m)
+	m.evicted, m.metrics, m.doctor = a.evicted, a.metrics, a.doctor
 	return m, nil
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
@@ -76,13 +77,14 @@ type member struct {
 
 	g          *gossip.Gossip
 	tasks      *runner.Tasks
-	sessions   sessions
 	images     *images.Keeper
 	mover      *mover.Mover // nil: the node has no volumes
 	dns        *dns.Server
 	kernel     *kernel.Reader
 	traffic    *usage.Traffic
 	encryption *encryption.Status
+	api        *nodeapi.Server
+	doctor     func(ctx context.Context, full bool) *shoalv1.DoctorResponse
 	data       *dataplane.Dataplane
 
 	reportWake chan struct{} // size 1

@@ -1,18 +1,23 @@
 package agent
 
 import (
+	"context"
 	"path/filepath"
 
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
+	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
@@ -51,5 +56,23 @@ func (m *member) build() {
 	m.images = images.New(images.Config{
 		Node: m.ident.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
 		Changed: m.wakeReports, Log: m.log,
+	})
+	m.mover = mover.New(mover.Config{
+		Node: m.ident.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
+		Users: func(ctx context.Context, name string, running bool) ([]string, error) {
+			return m.api.VolumeUsers(ctx, name, running)
+		},
+		Pull: func(ctx context.Context, c spec.Container) error {
+			s := spec.TaskSpec{Container: c, Command: []string{"true"}} // an image may have no command
+			_, err := m.cfg.Runtime.Prepare(ctx, runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}, func(string) {})
+			return err
+		},
+	})
+	m.api = nodeapi.New(m.ctx, nodeapi.Config{
+		Self: m.self, Assignment: m.assignment, Tasks: m.tasks, Runtime: m.cfg.Runtime,
+		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
+		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
+		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
+		Locate: m.controlAddr, Nodes: m.byID.Transport, Log: m.log,
 	})
 }

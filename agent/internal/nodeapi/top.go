@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"bytes"
@@ -20,19 +20,19 @@ import (
 )
 
 // Kill sends a signal to a task's program.
-func (a *nodeAPI) Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequest]) (*connect.Response[shoalv1.KillResponse], error) {
-	m, t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequest]) (*connect.Response[shoalv1.KillResponse], error) {
+	t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return nil, err
 	}
-	err = m.cfg.Runtime.Signal(ctx, t.ID, req.Msg.Signal)
+	err = a.cfg.Runtime.Signal(ctx, t.ID, req.Msg.Signal)
 	if errors.Is(err, runtime.ErrNotFound) {
 		err = errors.New("its program is not running")
 	}
 	if err != nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("kill task %s: %w", t.Name, err))
 	}
-	m.tasks.Resumed(t.ID)
+	a.cfg.Tasks.Resumed(t.ID)
 	return connect.NewResponse(&shoalv1.KillResponse{}), nil
 }
 
@@ -40,12 +40,12 @@ func (a *nodeAPI) Kill(ctx context.Context, req *connect.Request[shoalv1.KillReq
 const psTimeout = 10 * time.Second
 
 // Top lists the processes of a task.
-func (a *nodeAPI) Top(ctx context.Context, req *connect.Request[shoalv1.TopRequest]) (*connect.Response[shoalv1.TopResponse], error) {
-	m, t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Top(ctx context.Context, req *connect.Request[shoalv1.TopRequest]) (*connect.Response[shoalv1.TopResponse], error) {
+	t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return nil, err
 	}
-	_, st, _ := m.tasks.Find(t.ID)
+	_, st, _ := a.cfg.Tasks.Find(t.ID)
 	fail := func(err error) (*connect.Response[shoalv1.TopResponse], error) {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("top of task %s: %w", t.Name, err))
 	}
@@ -54,7 +54,7 @@ func (a *nodeAPI) Top(ctx context.Context, req *connect.Request[shoalv1.TopReque
 	}
 	ps, err := exec.LookPath("ps")
 	if err != nil {
-		return fail(fmt.Errorf("node %s has no ps command: install procps there", m.name()))
+		return fail(fmt.Errorf("node %s has no ps command: install procps there", a.nodeName()))
 	}
 	args := req.Msg.Args
 	if len(args) == 0 {

@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"bufio"
@@ -14,15 +14,13 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
-	"github.com/shoalnet/shoal/agent/internal/mover"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/msgio"
-	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 
-func (a *nodeAPI) volumeStore() (*volume.Store, error) {
+func (a *Server) volumeStore() (*volume.Store, error) {
 	if a.cfg.Volumes == nil {
 		return nil, apierr.Precondition("this agent doesn't support volumes")
 	}
@@ -30,7 +28,7 @@ func (a *nodeAPI) volumeStore() (*volume.Store, error) {
 }
 
 // usedVolumes is empty where nothing runs containers: then none is in use.
-func (a *nodeAPI) usedVolumes(ctx context.Context) (map[string][]string, error) {
+func (a *Server) usedVolumes(ctx context.Context) (map[string][]string, error) {
 	if a.cfg.Images == nil {
 		return nil, nil
 	}
@@ -41,56 +39,27 @@ func (a *nodeAPI) usedVolumes(ctx context.Context) (map[string][]string, error) 
 	return used, nil
 }
 
-// volumeUsers names the tasks that have a volume. With running, it leaves out those that have ended.
-func (a *nodeAPI) volumeUsers(ctx context.Context, name string, running bool) ([]string, error) {
+// VolumeUsers names the tasks that have a volume. With running, it leaves out those that have ended.
+func (a *Server) VolumeUsers(ctx context.Context, name string, running bool) ([]string, error) {
 	used, err := a.usedVolumes(ctx)
 	if err != nil || len(used[name]) == 0 || !running {
 		return used[name], err
 	}
-	m, err := a.need(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := a.adopted(ctx, m); err != nil {
+	if err := a.adopted(ctx); err != nil {
 		return nil, err
 	}
 	ended := map[string]bool{}
-	for id, st := range m.tasks.Statuses() {
-		if t, _, ok := m.tasks.Find(id); ok && st.State.Ended() {
+	for id, st := range a.cfg.Tasks.Statuses() {
+		if t, _, ok := a.cfg.Tasks.Find(id); ok && st.State.Ended() {
 			ended[t.Name] = true
 		}
 	}
 	return slices.DeleteFunc(used[name], func(task string) bool { return ended[task] }), nil
 }
 
-// newMover returns the part of a node that moves its volumes.
-func newMover(a *nodeAPI, m *member) *mover.Mover {
-	return mover.New(mover.Config{
-		Node: m.ident.NodeID, Store: a.cfg.Volumes, Managers: m.client, Users: a.volumeUsers, Log: m.log,
-		Dial: m.dial,
-		Pull: func(ctx context.Context, c spec.Container) error {
-			s := spec.TaskSpec{Container: c, Command: []string{"true"}} // an image may have no command
-			_, err := a.cfg.Runtime.Prepare(ctx, runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}, func(string) {})
-			return err
-		},
-		Checkpoint: m.cache.Save,
-	})
-}
-
-// tellVolumes has the leader know this node's volumes, so that a service that is created next finds them.
-func (a *nodeAPI) tellVolumes(ctx context.Context) {
-	if m := a.current(); m != nil {
-		m.mover.Tell(ctx)
-	}
-}
-
 // VolumeRead sends the changes of a volume to the node that it is moved to.
-func (a *nodeAPI) VolumeRead(ctx context.Context, stream *connect.BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error {
-	m, err := a.need(ctx)
-	if err != nil {
-		return connect.NewError(connect.CodeUnavailable, err)
-	}
-	return m.mover.Serve(ctx, stream)
+func (a *Server) VolumeRead(ctx context.Context, stream *connect.BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error {
+	return a.cfg.Mover.Serve(ctx, stream)
 }
 
 func wireVolume(v volume.Volume, used []string) *shoalv1.Volume {
@@ -98,7 +67,7 @@ func wireVolume(v volume.Volume, used []string) *shoalv1.Volume {
 }
 
 // VolumeList lists the node's volumes.
-func (a *nodeAPI) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.VolumeListRequest]) (*connect.Response[shoalv1.VolumeListResponse], error) {
+func (a *Server) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.VolumeListRequest]) (*connect.Response[shoalv1.VolumeListResponse], error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
@@ -119,7 +88,7 @@ func (a *nodeAPI) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.Vol
 }
 
 // VolumeCreate makes a volume; one that is there is as good.
-func (a *nodeAPI) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.VolumeCreateRequest]) (*connect.Response[shoalv1.VolumeCreateResponse], error) {
+func (a *Server) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.VolumeCreateRequest]) (*connect.Response[shoalv1.VolumeCreateResponse], error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
@@ -137,18 +106,18 @@ func (a *nodeAPI) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1
 	if err != nil {
 		return nil, imageError(err)
 	}
-	a.tellVolumes(ctx)
+	a.cfg.Mover.Tell(ctx)
 	return connect.NewResponse(&shoalv1.VolumeCreateResponse{Volume: wireVolume(v, nil)}), nil
 }
 
 // VolumeRemove takes a volume and its data away, unless a task has it.
-func (a *nodeAPI) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1.VolumeRemoveRequest]) (*connect.Response[shoalv1.VolumeRemoveResponse], error) {
+func (a *Server) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1.VolumeRemoveRequest]) (*connect.Response[shoalv1.VolumeRemoveResponse], error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
 	}
-	users := func(ctx context.Context) ([]string, error) { return a.volumeUsers(ctx, req.Msg.Name, false) }
-	defer a.tellVolumes(ctx)
+	users := func(ctx context.Context) ([]string, error) { return a.VolumeUsers(ctx, req.Msg.Name, false) }
+	defer a.cfg.Mover.Tell(ctx)
 	if err := s.RemoveUnused(ctx, req.Msg.Name, users); err != nil && (!req.Msg.Force || !errors.Is(err, volume.ErrNotFound)) {
 		return nil, imageError(err)
 	}
@@ -156,7 +125,7 @@ func (a *nodeAPI) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1
 }
 
 // VolumeExport writes the files of a volume as a tar archive.
-func (a *nodeAPI) VolumeExport(ctx context.Context, req *connect.Request[shoalv1.VolumeExportRequest], stream *connect.ServerStream[shoalv1.VolumeExportResponse]) error {
+func (a *Server) VolumeExport(ctx context.Context, req *connect.Request[shoalv1.VolumeExportRequest], stream *connect.ServerStream[shoalv1.VolumeExportResponse]) error {
 	s, err := a.volumeStore()
 	if err != nil {
 		return err
@@ -176,7 +145,7 @@ func (a *nodeAPI) VolumeExport(ctx context.Context, req *connect.Request[shoalv1
 
 // VolumeImport replaces the files of a volume by those of a tar archive. The volume may belong
 // to tasks that have ended, not to one that runs.
-func (a *nodeAPI) VolumeImport(ctx context.Context, stream *connect.ClientStream[shoalv1.VolumeImportRequest]) (*connect.Response[shoalv1.VolumeImportResponse], error) {
+func (a *Server) VolumeImport(ctx context.Context, stream *connect.ClientStream[shoalv1.VolumeImportRequest]) (*connect.Response[shoalv1.VolumeImportResponse], error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
@@ -197,8 +166,8 @@ func (a *nodeAPI) VolumeImport(ctx context.Context, stream *connect.ClientStream
 		}
 		return nil, io.EOF
 	}}
-	running := func(ctx context.Context) ([]string, error) { return a.volumeUsers(ctx, name, true) }
-	defer a.tellVolumes(ctx)
+	running := func(ctx context.Context) ([]string, error) { return a.VolumeUsers(ctx, name, true) }
+	defer a.cfg.Mover.Tell(ctx)
 	defer a.idleVolume(ctx, s, name)
 	if err := s.Replace(ctx, name, in, running); err != nil {
 		return nil, imageError(fmt.Errorf("import volume %s: %w", name, err))
@@ -207,12 +176,12 @@ func (a *nodeAPI) VolumeImport(ctx context.Context, stream *connect.ClientStream
 }
 
 // idleVolume unmounts a volume with options again that no task has.
-func (a *nodeAPI) idleVolume(ctx context.Context, s *volume.Store, name string) {
+func (a *Server) idleVolume(ctx context.Context, s *volume.Store, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idleTimeout)
 	defer cancel()
-	users := func(ctx context.Context) ([]string, error) { return a.volumeUsers(ctx, name, false) }
+	users := func(ctx context.Context) ([]string, error) { return a.VolumeUsers(ctx, name, false) }
 	if err := s.Idle(ctx, name, users); err != nil {
-		a.log.Warn("can't unmount an unused volume", "volume", name, "error", err)
+		a.cfg.Log.Warn("can't unmount an unused volume", "volume", name, "error", err)
 	}
 }
 

@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"context"
@@ -22,7 +22,7 @@ const (
 )
 
 // sharedImages are the node's, if it exchanges them with others.
-func (a *nodeAPI) sharedImages() (runtime.SharedImages, error) {
+func (a *Server) sharedImages() (runtime.SharedImages, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -35,22 +35,16 @@ func (a *nodeAPI) sharedImages() (runtime.SharedImages, error) {
 }
 
 // ImageRead sends a part of an image to a node that a manager permits to read it.
-func (a *nodeAPI) ImageRead(ctx context.Context, req *connect.Request[shoalv1.ImageReadRequest], stream *connect.ServerStream[shoalv1.ImageReadResponse]) error {
+func (a *Server) ImageRead(ctx context.Context, req *connect.Request[shoalv1.ImageReadRequest], stream *connect.ServerStream[shoalv1.ImageReadResponse]) error {
 	r := req.Msg
-	m, err := a.need(ctx)
-	if err != nil {
-		return err
-	}
 	s, err := a.sharedImages()
 	if err != nil {
 		return err
 	}
-	m.mu.Lock()
 	var nodes []spec.Node
-	if m.assigned != nil {
-		nodes = m.assigned.Nodes
+	if assigned := a.cfg.Assignment(); assigned != nil {
+		nodes = assigned.Nodes
 	}
-	m.mu.Unlock()
 	permit := control.ImagePermit{Reader: r.Node, Digest: r.Image, Login: true}
 	signed := permit.SignedBy(nodes, r.Permit)
 	if !signed {
@@ -58,7 +52,7 @@ func (a *nodeAPI) ImageRead(ctx context.Context, req *connect.Request[shoalv1.Im
 		signed = permit.SignedBy(nodes, r.Permit)
 	}
 	if !signed {
-		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s has no permission from a manager to read image %s from node %s", r.Node, r.Image, m.name()))
+		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s has no permission from a manager to read image %s from node %s", r.Node, r.Image, a.nodeName()))
 	}
 	select {
 	case a.lending <- struct{}{}:
@@ -91,7 +85,7 @@ func (a *nodeAPI) ImageRead(ctx context.Context, req *connect.Request[shoalv1.Im
 }
 
 // ImageFetch takes an image from other nodes, and tells how far it is.
-func (a *nodeAPI) ImageFetch(ctx context.Context, req *connect.Request[shoalv1.ImageFetchRequest], stream *connect.ServerStream[shoalv1.ImagePullResponse]) error {
+func (a *Server) ImageFetch(ctx context.Context, req *connect.Request[shoalv1.ImageFetchRequest], stream *connect.ServerStream[shoalv1.ImagePullResponse]) error {
 	r := req.Msg
 	s, err := a.sharedImages()
 	if err != nil {

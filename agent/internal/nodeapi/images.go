@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 )
 
 // imageStore is the node's, or an error for the caller.
-func (a *nodeAPI) imageStore() (runtime.Images, error) {
+func (a *Server) imageStore() (runtime.Images, error) {
 	if a.cfg.Images == nil {
 		return nil, apierr.Precondition("%s", images.NoContainers)
 	}
@@ -47,10 +47,8 @@ func wireImage(i runtime.Image) *shoalv1.Image {
 	return &shoalv1.Image{Name: i.Name, Ref: i.Ref, Digest: i.Digest, Size: i.Size, CreatedMs: i.Created.UnixMilli(), InUse: i.InUse, Damaged: i.Damaged}
 }
 
-func (a *nodeAPI) nodeName() string { return a.identity().Name }
-
 // ImageList lists the node's images.
-func (a *nodeAPI) ImageList(ctx context.Context, _ *connect.Request[shoalv1.ImageListRequest]) (*connect.Response[shoalv1.ImageListResponse], error) {
+func (a *Server) ImageList(ctx context.Context, _ *connect.Request[shoalv1.ImageListRequest]) (*connect.Response[shoalv1.ImageListResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -67,7 +65,7 @@ func (a *nodeAPI) ImageList(ctx context.Context, _ *connect.Request[shoalv1.Imag
 }
 
 // ImagePull fetches an image, and tells how far it is.
-func (a *nodeAPI) ImagePull(ctx context.Context, req *connect.Request[shoalv1.ImagePullRequest], stream *connect.ServerStream[shoalv1.ImagePullResponse]) error {
+func (a *Server) ImagePull(ctx context.Context, req *connect.Request[shoalv1.ImagePullRequest], stream *connect.ServerStream[shoalv1.ImagePullResponse]) error {
 	s, err := a.imageStore()
 	if err != nil {
 		return err
@@ -110,7 +108,7 @@ func serially[T any](send func(T) error) func(T) error {
 }
 
 // ImagePush sends an image to its registry, and tells how far it is.
-func (a *nodeAPI) ImagePush(ctx context.Context, req *connect.Request[shoalv1.ImagePushRequest], stream *connect.ServerStream[shoalv1.ImagePushResponse]) error {
+func (a *Server) ImagePush(ctx context.Context, req *connect.Request[shoalv1.ImagePushRequest], stream *connect.ServerStream[shoalv1.ImagePushResponse]) error {
 	s, err := a.imageStore()
 	if err != nil {
 		return err
@@ -137,7 +135,7 @@ func (a *nodeAPI) ImagePush(ctx context.Context, req *connect.Request[shoalv1.Im
 }
 
 // transfer runs get, which brings an image here, and sends its progress.
-func (a *nodeAPI) transfer(ctx context.Context, send func(*shoalv1.ImagePullResponse) error, get func(ctx context.Context, progress func(string)) error) error {
+func (a *Server) transfer(ctx context.Context, send func(*shoalv1.ImagePullResponse) error, get func(ctx context.Context, progress func(string)) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	err := get(ctx, func(p string) {
@@ -148,7 +146,7 @@ func (a *nodeAPI) transfer(ctx context.Context, send func(*shoalv1.ImagePullResp
 	if err != nil {
 		return imageError(err)
 	}
-	a.tellImages(ctx)
+	a.cfg.TellImages(ctx)
 	return nil
 }
 
@@ -160,7 +158,7 @@ func withDigest(i runtime.Image) string {
 }
 
 // ImageResolve names the digest that an image has now.
-func (a *nodeAPI) ImageResolve(ctx context.Context, req *connect.Request[shoalv1.ImageResolveRequest]) (*connect.Response[shoalv1.ImageResolveResponse], error) {
+func (a *Server) ImageResolve(ctx context.Context, req *connect.Request[shoalv1.ImageResolveRequest]) (*connect.Response[shoalv1.ImageResolveResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -185,7 +183,7 @@ func (a *nodeAPI) ImageResolve(ctx context.Context, req *connect.Request[shoalv1
 }
 
 // ImageRemove takes an image away.
-func (a *nodeAPI) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.ImageRemoveRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
+func (a *Server) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.ImageRemoveRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -198,7 +196,7 @@ func (a *nodeAPI) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.
 }
 
 // ImagePrune removes images that no task uses.
-func (a *nodeAPI) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.ImagePruneRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
+func (a *Server) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.ImagePruneRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -211,7 +209,7 @@ func (a *nodeAPI) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.I
 }
 
 // ImageInspect shows an image's own configuration.
-func (a *nodeAPI) ImageInspect(ctx context.Context, req *connect.Request[shoalv1.ImageInspectRequest]) (*connect.Response[shoalv1.ImageInspectResponse], error) {
+func (a *Server) ImageInspect(ctx context.Context, req *connect.Request[shoalv1.ImageInspectRequest]) (*connect.Response[shoalv1.ImageInspectResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -224,7 +222,7 @@ func (a *nodeAPI) ImageInspect(ctx context.Context, req *connect.Request[shoalv1
 }
 
 // ImageLoad reads an archive.
-func (a *nodeAPI) ImageLoad(ctx context.Context, stream *connect.ClientStream[shoalv1.ImageLoadRequest]) (*connect.Response[shoalv1.ImageLoadResponse], error) {
+func (a *Server) ImageLoad(ctx context.Context, stream *connect.ClientStream[shoalv1.ImageLoadRequest]) (*connect.Response[shoalv1.ImageLoadResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -264,12 +262,12 @@ func (a *nodeAPI) ImageLoad(ctx context.Context, stream *connect.ClientStream[sh
 	if err != nil {
 		return nil, imageError(err)
 	}
-	a.tellImages(ctx)
+	a.cfg.TellImages(ctx)
 	return connect.NewResponse(&shoalv1.ImageLoadResponse{Images: names}), nil
 }
 
 // ImageSave writes an archive.
-func (a *nodeAPI) ImageSave(ctx context.Context, req *connect.Request[shoalv1.ImageSaveRequest], stream *connect.ServerStream[shoalv1.ImageSaveResponse]) error {
+func (a *Server) ImageSave(ctx context.Context, req *connect.Request[shoalv1.ImageSaveRequest], stream *connect.ServerStream[shoalv1.ImageSaveResponse]) error {
 	s, err := a.imageStore()
 	if err != nil {
 		return err
@@ -294,11 +292,4 @@ func (c chunks) Write(b []byte) (int, error) {
 		n += len(p)
 	}
 	return n, nil
-}
-
-// tellImages has the leader know this node's images.
-func (a *nodeAPI) tellImages(ctx context.Context) {
-	if m := a.current(); m != nil {
-		m.images.Tell(ctx)
-	}
 }

@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 // Copy moves files between a task and an archive. That it can't is said by a message: the
 // error of a call comes to a client only once that has sent all it has to, which may be
 // never.
-func (a *nodeAPI) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) error {
+func (a *Server) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) error {
 	first, err := stream.Receive()
 	if err != nil {
 		return err
@@ -40,8 +40,8 @@ func (a *nodeAPI) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.C
 	return send(&shoalv1.CopyResponse{Msg: &shoalv1.CopyResponse_Done{Done: true}})
 }
 
-func (a *nodeAPI) copy(ctx context.Context, stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse], start *shoalv1.CopyRequest_Start, send func(*shoalv1.CopyResponse) error) error {
-	m, t, err := a.task(ctx, start.Task)
+func (a *Server) copy(ctx context.Context, stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse], start *shoalv1.CopyRequest_Start, send func(*shoalv1.CopyResponse) error) error {
+	t, err := a.task(ctx, start.Task)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (a *nodeAPI) copy(ctx context.Context, stream *connect.BidiStream[shoalv1.C
 			s.Source = &runtime.CopySource{Path: c.Path, Dir: c.Dir, Rebase: c.Rebase}
 		}
 	}
-	err = m.cfg.Runtime.Copy(ctx, t.ID, s)
+	err = a.cfg.Runtime.Copy(ctx, t.ID, s)
 	if errors.Is(err, runtime.ErrNotFound) {
 		err = errors.New("its program is not running")
 	}

@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // ImageTag gives an image of this node another name besides.
-func (a *nodeAPI) ImageTag(ctx context.Context, req *connect.Request[shoalv1.ImageTagRequest]) (*connect.Response[shoalv1.ImageTagResponse], error) {
+func (a *Server) ImageTag(ctx context.Context, req *connect.Request[shoalv1.ImageTagRequest]) (*connect.Response[shoalv1.ImageTagResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -27,6 +27,6 @@ func (a *nodeAPI) ImageTag(ctx context.Context, req *connect.Request[shoalv1.Ima
 	if err := tagger.TagImage(ctx, req.Msg.Image, req.Msg.Name); err != nil {
 		return nil, imageError(err)
 	}
-	a.tellImages(ctx)
+	a.cfg.TellImages(ctx)
 	return connect.NewResponse(&shoalv1.ImageTagResponse{}), nil
 }

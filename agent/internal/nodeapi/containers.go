@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"context"
@@ -26,12 +26,12 @@ func unfit(what string, t spec.Task, err error) error {
 }
 
 // Pause freezes the processes of a task, or has them go on.
-func (a *nodeAPI) Pause(ctx context.Context, req *connect.Request[shoalv1.PauseRequest]) (*connect.Response[shoalv1.PauseResponse], error) {
-	m, t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Pause(ctx context.Context, req *connect.Request[shoalv1.PauseRequest]) (*connect.Response[shoalv1.PauseResponse], error) {
+	t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return nil, err
 	}
-	err = m.tasks.Pause(ctx, t.ID, !req.Msg.Resume)
+	err = a.cfg.Tasks.Pause(ctx, t.ID, !req.Msg.Resume)
 	if errors.Is(err, runner.ErrAlreadyPaused) || errors.Is(err, runner.ErrNotPaused) { // by this code clients know it
 		return nil, connect.NewError(connect.CodeAlreadyExists, fmt.Errorf("task %s: %w", t.Name, err))
 	}
@@ -42,12 +42,12 @@ func (a *nodeAPI) Pause(ctx context.Context, req *connect.Request[shoalv1.PauseR
 }
 
 // Limit sets the limits of a running task.
-func (a *nodeAPI) Limit(ctx context.Context, req *connect.Request[shoalv1.LimitRequest]) (*connect.Response[shoalv1.LimitResponse], error) {
-	m, t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Limit(ctx context.Context, req *connect.Request[shoalv1.LimitRequest]) (*connect.Response[shoalv1.LimitResponse], error) {
+	t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return nil, err
 	}
-	l, ok := m.cfg.Runtime.(runtime.Limiter)
+	l, ok := a.cfg.Runtime.(runtime.Limiter)
 	if !ok {
 		return nil, unfit("update", t, errors.New("this agent can't change the limits of a running task"))
 	}
@@ -62,12 +62,12 @@ func (a *nodeAPI) Limit(ctx context.Context, req *connect.Request[shoalv1.LimitR
 }
 
 // committer knows the files of this node's containers.
-func (a *nodeAPI) committer(ctx context.Context, id string) (runtime.Committer, spec.Task, error) {
-	m, t, err := a.task(ctx, id)
+func (a *Server) committer(ctx context.Context, id string) (runtime.Committer, spec.Task, error) {
+	t, err := a.task(ctx, id)
 	if err != nil {
 		return nil, t, err
 	}
-	if c, ok := m.cfg.Runtime.(runtime.Committer); ok {
+	if c, ok := a.cfg.Runtime.(runtime.Committer); ok {
 		return c, t, nil
 	}
 	return nil, t, connect.NewError(connect.CodeFailedPrecondition, errors.New(images.NoContainers))
@@ -77,7 +77,7 @@ func (a *nodeAPI) committer(ctx context.Context, id string) (runtime.Committer, 
 const changesSent = 1000
 
 // Changes lists the files of a container that are not as in its image.
-func (a *nodeAPI) Changes(ctx context.Context, req *connect.Request[shoalv1.ChangesRequest], stream *connect.ServerStream[shoalv1.ChangesResponse]) error {
+func (a *Server) Changes(ctx context.Context, req *connect.Request[shoalv1.ChangesRequest], stream *connect.ServerStream[shoalv1.ChangesResponse]) error {
 	c, t, err := a.committer(ctx, req.Msg.Task)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (a *nodeAPI) Changes(ctx context.Context, req *connect.Request[shoalv1.Chan
 }
 
 // Export sends the files of a container.
-func (a *nodeAPI) Export(ctx context.Context, req *connect.Request[shoalv1.ExportRequest], stream *connect.ServerStream[shoalv1.ExportResponse]) error {
+func (a *Server) Export(ctx context.Context, req *connect.Request[shoalv1.ExportRequest], stream *connect.ServerStream[shoalv1.ExportResponse]) error {
 	c, t, err := a.committer(ctx, req.Msg.Task)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (a *nodeAPI) Export(ctx context.Context, req *connect.Request[shoalv1.Expor
 }
 
 // Commit makes an image of the files of a container.
-func (a *nodeAPI) Commit(ctx context.Context, req *connect.Request[shoalv1.CommitRequest]) (*connect.Response[shoalv1.CommitResponse], error) {
+func (a *Server) Commit(ctx context.Context, req *connect.Request[shoalv1.CommitRequest]) (*connect.Response[shoalv1.CommitResponse], error) {
 	r := req.Msg
 	c, t, err := a.committer(ctx, r.Task)
 	if err != nil {
@@ -129,15 +129,15 @@ func (a *nodeAPI) Commit(ctx context.Context, req *connect.Request[shoalv1.Commi
 	if err != nil {
 		return nil, unfit("commit", t, err)
 	}
-	a.tellImages(ctx)
+	a.cfg.TellImages(ctx)
 	return connect.NewResponse(&shoalv1.CommitResponse{Digest: digest}), nil
 }
 
 // frozen runs fn while a task is paused, if that is wanted and possible: files that are
 // written meanwhile would be half in the image.
-func (a *nodeAPI) frozen(ctx context.Context, t spec.Task, wanted bool, fn func() (string, error)) (string, error) {
-	if m := a.current(); m != nil && wanted && m.tasks.Pause(ctx, t.ID, true) == nil {
-		defer func() { _ = m.tasks.Pause(context.WithoutCancel(ctx), t.ID, false) }()
+func (a *Server) frozen(ctx context.Context, t spec.Task, wanted bool, fn func() (string, error)) (string, error) {
+	if wanted && a.cfg.Tasks.Pause(ctx, t.ID, true) == nil {
+		defer func() { _ = a.cfg.Tasks.Pause(context.WithoutCancel(ctx), t.ID, false) }()
 	}
 	return fn()
 }

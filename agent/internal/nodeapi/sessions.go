@@ -1,4 +1,4 @@
-package agent
+package nodeapi
 
 import (
 	"context"
@@ -51,12 +51,8 @@ func (s *sessions) find(id string) (runtime.Process, bool) {
 }
 
 // Signal sends a signal to what Exec runs.
-func (a *nodeAPI) Signal(ctx context.Context, req *connect.Request[shoalv1.SignalRequest]) (*connect.Response[shoalv1.SignalResponse], error) {
-	m, err := a.need(ctx)
-	if err != nil {
-		return nil, err
-	}
-	p, ok := m.sessions.find(req.Msg.Id)
+func (a *Server) Signal(ctx context.Context, req *connect.Request[shoalv1.SignalRequest]) (*connect.Response[shoalv1.SignalResponse], error) {
+	p, ok := a.sessions.find(req.Msg.Id)
 	if !ok {
 		return nil, connect.NewError(connect.CodeNotFound, errors.New("the command has ended, or has not started yet"))
 	}

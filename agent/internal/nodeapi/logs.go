@@ -1,0 +1,72 @@
+package nodeapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/runner"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime"
+)
+
+// Logs streams a task's output.
+func (a *Server) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsRequest], stream *connect.ServerStream[shoalv1.LogsResponse]) error {
+	t, err := a.task(ctx, req.Msg.Task)
+	if err != nil {
+		return err
+	}
+	r := req.Msg
+	o := runtime.LogOptions{Follow: r.Follow, Tail: int(r.Tail), Since: unixNano(r.SinceNs), Until: unixNano(r.UntilNs)}
+	if o.Tail < 0 {
+		// Where a caller that is cut off before the first line goes on.
+		if err := stream.Send(&shoalv1.LogsResponse{Begin: true, AtNs: time.Now().UnixNano()}); err != nil {
+			return err
+		}
+	}
+	for wait := runner.ReadyInterval; ; {
+		made := true
+		for line, err := range a.cfg.Runtime.Logs(ctx, t.ID, o) {
+			if err == nil {
+				if line.Note == "" {
+					o.Since, wait = line.Time.Add(1), runner.ReadyInterval
+				}
+				err = stream.Send(&shoalv1.LogsResponse{Stderr: line.Stderr, AtMs: line.Time.UnixMilli(), AtNs: line.Time.UnixNano(), Line: line.Line, Note: line.Note})
+				if err != nil {
+					return err
+				}
+				continue
+			}
+			if ctx.Err() != nil || errors.Is(err, runtime.ErrClosing) {
+				return connect.NewError(connect.CodeUnavailable, fmt.Errorf("output of task %s: %w", t.Name, runtime.ErrClosing))
+			}
+			if made = !errors.Is(err, runtime.ErrNotFound) && !errors.Is(err, os.ErrNotExist); made {
+				return connect.NewError(connect.CodeInternal, fmt.Errorf("output of task %s: %w", t.Name, err))
+			}
+		}
+		// A task that is about to be made has no output yet.
+		_, st, ok := a.cfg.Tasks.Find(t.ID)
+		if !r.Follow || !ok || st.State.Ended() || !o.Until.IsZero() && time.Now().After(o.Until) {
+			return stream.Send(&shoalv1.LogsResponse{Ended: true})
+		}
+		if made {
+			// Its program has ended: the task is about to, or starts it again.
+			o.Tail, wait = 0, min(2*wait, time.Second)
+		}
+		if !sleep.For(ctx, wait) || a.ctx.Err() != nil {
+			return connect.NewError(connect.CodeUnavailable, fmt.Errorf("output of task %s: %w", t.Name, runtime.ErrClosing))
+		}
+	}
+}
+
+func unixNano(ns int64) time.Time {
+	if ns == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, ns)
+}

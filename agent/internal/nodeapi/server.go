@@ -1,0 +1,83 @@
+// Package nodeapi serves the calls that concern one node: its tasks, images, volumes and kernel. It passes calls
+// for another node on to that node.
+package nodeapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/kernel"
+	"github.com/shoalnet/shoal/agent/internal/mover"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/flows"
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
+)
+
+// Tasks are the tasks of a node. See runner.Tasks.
+type Tasks interface {
+	HasAdopted() bool
+	Find(id string) (spec.Task, spec.TaskStatus, bool)
+	Statuses() map[string]spec.TaskStatus
+	Changed(ctx context.Context, id string, was spec.TaskStatus) error
+	MarkExitRead(id string)
+	Pause(ctx context.Context, id string, freeze bool) error
+	Resumed(id string)
+}
+
+// Config is what a Server needs of its node.
+type Config struct {
+	Self       func() identity.Identity
+	Assignment func() *assignment.Assignment
+
+	Tasks   Tasks
+	Runtime runtime.Runtime
+
+	Images     runtime.Images        // nil: the node runs no containers
+	TellImages func(context.Context) // waits until the leader knows the node's images
+	Volumes    *volume.Store         // may be nil
+	Mover      *mover.Mover
+
+	Kernel *kernel.Reader
+	Tracer trace.Walker // may be nil
+	Flows  flows.Reader // may be nil
+	// Probe returns what is wrong with the path to a node, or nil.
+	Probe func(ctx context.Context, node string, encrypted bool) *findings.Finding
+	// Requests returns the counts of connections to a service.
+	Requests func(service string) []*shoalv1.RequestsResponse_Minute
+	// Doctor runs the checks that need none of the cluster's lists.
+	Doctor func(context.Context) *shoalv1.DoctorResponse
+
+	// Locate returns the control address of a node, or why it can't be called.
+	Locate func(node string) (string, error)
+	Nodes  http.RoundTripper // calls nodes by their IDs
+	Log    *slog.Logger
+}
+
+// Server serves the API's service Node for one life of a node in a cluster.
+type Server struct {
+	cfg      Config
+	ctx      context.Context
+	local    http.Handler
+	sessions sessions
+	lending  chan struct{} // holds one for each part of an image that is being sent to a node
+}
+
+// New returns a Server. Calls that wait for a task fail once ctx has ended.
+func New(ctx context.Context, cfg Config) *Server {
+	a := &Server{cfg: cfg, ctx: ctx, lending: make(chan struct{}, maxLent)}
+	_, a.local = shoalv1connect.NewNodeHandler(a, peer.CompressLarge(), connect.WithInterceptors(peer.Owner{}))
+	return a
+}
+
+func (a *Server) nodeName() string { return a.cfg.Self().Name }

@@ -1,0 +1,61 @@
+package nodeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	goruntime "runtime"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/usage"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+)
+
+// Stats counts what the node's tasks have sent and received, or what its rules dropped.
+func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRequest]) (*connect.Response[shoalv1.StatsResponse], error) {
+	resp := &shoalv1.StatsResponse{Node: a.nodeName()}
+	if req.Msg.Drops {
+		by, err := a.cfg.Kernel.Drops(ctx)
+		if err != nil {
+			return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("node %s: %w", a.nodeName(), err))
+		}
+		for k, d := range by {
+			resp.Drops = append(resp.Drops, &shoalv1.StatsResponse_Drop{Network: k.Network, Reason: k.Reason, Packets: d.Packets, Bytes: d.Bytes})
+		}
+		slices.SortFunc(resp.Drops, func(a, b *shoalv1.StatsResponse_Drop) int {
+			return cmp.Or(strings.Compare(a.Network, b.Network), strings.Compare(a.Reason, b.Reason))
+		})
+		return connect.NewResponse(resp), nil
+	}
+	for id, st := range a.cfg.Tasks.Statuses() {
+		t, _, ok := a.cfg.Tasks.Find(id)
+		if !ok || st.PID == 0 || len(req.Msg.Tasks) > 0 && !slices.Contains(req.Msg.Tasks, id) {
+			continue
+		}
+		s, err := usage.ReadStats(st.PID)
+		if err != nil {
+			continue // it has just ended
+		}
+		s.Id, s.Name = id, t.Name
+		if u, err := a.cfg.Runtime.Usage(ctx, id); err == nil {
+			cpu := uint64(u.CPU)
+			s.CpuNs, s.Memory, s.MemoryLimit, s.Pids, s.PidsLimit, s.ReadBytes, s.WriteBytes = &cpu, &u.Memory, u.MemoryLimit, &u.Pids, u.PidsLimit, u.ReadBytes, u.WriteBytes
+		}
+		s.NodeMemory, s.NodeCpus = usage.NodeMemory(), uint32(goruntime.NumCPU())
+		resp.Tasks = append(resp.Tasks, s)
+	}
+	slices.SortFunc(resp.Tasks, func(a, b *shoalv1.StatsResponse_Task) int { return strings.Compare(a.Name, b.Name) })
+	return connect.NewResponse(resp), nil
+}
+
+// Requests returns this node's counts of connections to a service in the last hour.
+func (a *Server) Requests(ctx context.Context, req *connect.Request[shoalv1.RequestsRequest]) (*connect.Response[shoalv1.RequestsResponse], error) {
+	if req.Msg.Service == "" {
+		return nil, apierr.Invalid("the request names no service: set its ID")
+	}
+	return connect.NewResponse(&shoalv1.RequestsResponse{Minutes: a.cfg.Requests(req.Msg.Service)}), nil
+}
