@@ -220,8 +220,7 @@ func (a *Agent) resume(ctx context.Context) error {
 	a.setStartError(nil)
 	m.serve(a.handler(false))
 	if a.ident.Role == spec.RoleManager {
-		m.voted = true
-		m.keepManager()
+		m.manager.Resume()
 	}
 	if err := m.start(); err != nil {
 		m.stop()

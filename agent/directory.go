@@ -173,7 +173,7 @@ func (m *member) controlAddr(id string) (string, error) {
 	if m.assigned != nil {
 		for _, n := range m.assigned.Nodes {
 			// A manager of a large cluster has no gossip of most nodes, but their status.
-			if n.ID == id && n.Status == spec.NodeDown && m.assigned.Large && m.manager != nil {
+			if n.ID == id && n.Status == spec.NodeDown && m.assigned.Large && m.manager.Current() != nil {
 				return "", fmt.Errorf("node %s is down", n.Name)
 			}
 			if n.ID == id {

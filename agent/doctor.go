@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/agent/internal/checks"
+	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
@@ -34,7 +35,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Services,
 		checks.Volumes,
 		checks.Rules,
-		m.checkDisk,
+		disk.Faults(m.diskFaults).Check,
 		m.paths.CheckOwn,
 		m.encryption.Check,
 		checks.Subnets(cfg.HostRoutes),

@@ -82,14 +82,14 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	}
 	if r.Autolock {
 		tr.Unlock, tr.UnlockGeneration = control.NewUnlockKey(), 1
-		if err := m.takeLock(&shoalv1.Lock{Key: tr.Unlock, Generation: tr.UnlockGeneration}); err != nil {
+		if err := m.manager.TakeLock(&shoalv1.Lock{Key: tr.Unlock, Generation: tr.UnlockGeneration}); err != nil {
 			a.abandon(m)
 			return nil, connect.NewError(connect.CodeInternal, err)
 		}
 	}
 	m.serve(a.handler(false))
 	err = func() error {
-		mgr, err := m.startManager(true)
+		mgr, err := m.manager.Start(true)
 		if err != nil {
 			return err
 		}

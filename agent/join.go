@@ -133,10 +133,10 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		}
 		var mgr *control.Manager
 		if ident.Role == spec.RoleManager {
-			if err := m.takeLock(resp.Msg.Lock); err != nil {
+			if err := m.manager.TakeLock(resp.Msg.Lock); err != nil {
 				return err
 			}
-			if mgr, err = m.startManager(true); err != nil {
+			if mgr, err = m.manager.Start(true); err != nil {
 				return err
 			}
 		}
@@ -156,7 +156,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		// Its own socket leads nowhere before it is a member: reports need that.
 		a.setIdentity(ident)
 		a.setMember(m)
-		goesOn, err = m.awaitManager(ctx, mgr)
+		goesOn, err = m.manager.AwaitVoter(ctx, mgr, m.listener.Addr())
 		return err
 	}()
 	if err != nil {

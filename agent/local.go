@@ -3,12 +3,10 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
@@ -30,13 +28,13 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 	if m := a.current(); m != nil {
 		resp.Cluster = m.ident.Cluster.ID
 		resp.Node = api.Node(m.node(m.role()))
-		resp.Leader = m.leader()
+		resp.Leader = m.manager.Leader()
 		level, waiting := m.assignment().Levels()
 		resp.ClusterLevel, resp.Waiting = int32(level), waiting
 		resp.Encryption, _ = m.encryption.Text()
-		resp.Locked = errors.As(m.managerFault(), &control.LockedError{})
+		resp.Locked = errors.As(m.manager.Fault(), &control.LockedError{})
 		for _, f := range m.diskFaults() {
-			resp.Problems = append(resp.Problems, f.message)
+			resp.Problems = append(resp.Problems, f.Message)
 		}
 		if info, ok := m.creds.Info(); ok {
 			resp.CertificateFromMs, resp.CertificateEndMs, resp.CertificateRole = info.From.UnixMilli(), info.Until.UnixMilli(), info.Role
@@ -67,26 +65,8 @@ func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.Unlo
 	if m == nil {
 		return nil, a.noMember()
 	}
-	m.mu.Lock()
-	open := m.manager != nil || len(m.sealKey) > 0
-	m.mu.Unlock()
-	if open {
-		return nil, apierr.Precondition("this node is not locked")
-	}
-	key, err := control.OpenLock(m.cfg.DataDir, req.Msg.Key)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, err)
-	}
-	m.mu.Lock()
-	m.sealKey = key
-	m.mu.Unlock()
-	// keepManager tries again by itself.
-	ctx, cancel := context.WithTimeout(ctx, managerWait)
-	defer cancel()
-	for m.fsm.Load() == nil {
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("this node is unlocked, but did not start as a manager within %s: %w", managerWait, m.managerFault()))
-		}
+	if err := m.manager.Unlock(ctx, req.Msg.Key); err != nil {
+		return nil, err
 	}
 	wake.Up(m.certWake)
 	return connect.NewResponse(&shoalv1.UnlockResponse{}), nil

@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -24,11 +23,13 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/claims"
+	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -66,11 +67,10 @@ type member struct {
 
 	listener *net.TCPListener // control port
 	creds    *peer.Credentials
-	peer     *peer.Peer                      // this node among the others
-	nodes    atomic.Pointer[nodeList]        // who is in the cluster; nil: not known yet
-	fsm      atomic.Pointer[control.Manager] // manager, for those who must not wait for mu
-	raft     *peer.Conns                     // raft's share of the port
-	http     net.Listener                    // the API's share of it
+	peer     *peer.Peer               // this node among the others
+	nodes    atomic.Pointer[nodeList] // who is in the cluster; nil: not known yet
+	raft     *peer.Conns              // raft's share of the port
+	http     net.Listener             // the API's share of it
 	fwd      *control.Forwarder
 	client   shoalv1connect.ControlClient // by way of fwd
 	byID     *http.Client                 // calls nodes by their IDs
@@ -85,6 +85,8 @@ type member struct {
 	encryption *encryption.Status
 	api        *nodeapi.Server
 	doctor     func(ctx context.Context, full bool) *shoalv1.DoctorResponse
+	manager    *manager.Host
+	files      *disk.Files
 	data       *dataplane.Dataplane
 
 	reportWake chan struct{} // size 1
@@ -110,26 +112,18 @@ type member struct {
 	leftover bool                              // what it had as a manager is to be removed still
 
 	saveMu sync.Mutex // one writer of each file at a time
-	kept   kept
 
 	directory directory
 
-	mu         sync.Mutex
-	manager    *control.Manager
-	managerErr error  // see managerFault
-	sealKey    []byte // of the managers' log; empty: not sealed, or not unlocked yet
-	voted      bool   // it was a manager before this start
-	remaking   bool   // the manager's store is being replaced: none may start
-	stopMgr    context.CancelFunc
-	mgrDone    chan struct{}
-	assigned   *assignment.Assignment
-	fresh      bool  // assigned came from the managers since the start
-	halting    bool  // its machine goes down
-	certErr    error // why the certificate or the role is not as it should be; nil: it is
-	acked      map[string]spec.TaskStatus
-	began      time.Time // when the agent started
-	answered   time.Time // when a manager last answered, or the agent started
-	follows    uint64    // index of the newest assignment that the kernel follows
+	mu       sync.Mutex
+	assigned *assignment.Assignment
+	fresh    bool  // assigned came from the managers since the start
+	halting  bool  // its machine goes down
+	certErr  error // why the certificate or the role is not as it should be; nil: it is
+	acked    map[string]spec.TaskStatus
+	began    time.Time // when the agent started
+	answered time.Time // when a manager last answered, or the agent started
+	follows  uint64    // index of the newest assignment that the kernel follows
 }
 
 // newMember opens the control port. Nothing is started.
@@ -147,16 +141,26 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
 	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: patience, Log: log})
 	m.byID = m.peer.NodesBy(m.controlAddr)
-	m.kept.log = log
+	m.files = disk.NewFiles(log)
 	m.cache = cache.New(cache.Config{
 		DataDir: cfg.DataDir, Self: m.self, Latest: m.latest, Log: log,
-		Saved: func(err error) { m.kept.note("assignment", err) },
+		Saved: m.files.Saved("assignment"),
 	})
 	m.data = dataplane.New(dataplane.Config{Self: ident.NodeID, Instance: cfg.Instance, Overlay: cfg.Overlay, VIP: cfg.VIP, Ingress: cfg.Ingress, FastPath: cfg.FastPath, Sockets: cfg.Sockets, Policy: cfg.Policy,
 		Watch: cfg.WatchKernel, Poll: cfg.Poll, Sources: sources{m}, OnPass: func(plane string, p reconcile.Pass) { m.metrics.Passed(plane, p); m.encryption.Observed() }, Log: log})
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
 	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
+	m.manager = manager.New(ctx, manager.Config{
+		DataDir: cfg.DataDir, Self: m.self, Managers: m.client, Serve: m.fwd.SetManager, Changed: m.wakeReports, Log: log,
+		NodeName: func(id string) string { return m.assignment().NodeName(id) },
+		Base: func() control.ManagerConfig {
+			return control.ManagerConfig{
+				Node: m.node(spec.RoleManager), Peer: m.peer, RaftListener: m.raft, Liveness: m.liveness,
+				Present: paths.Present, Tuning: control.Tuning{LargeAbove: cfg.LargeAbove}, HostRoutes: cfg.HostRoutes, Log: log,
+			}
+		},
+	})
 	return m, nil
 }
 
@@ -173,75 +177,6 @@ func (m *member) serve(h http.Handler) {
 		// Streams last as long as their peers like: they are cut.
 		srv.Close()
 	})
-}
-
-// startManager makes this node a manager. It is not one yet if the cluster has
-// not added it.
-// With fresh, it never was one; else a store that is not there is one that is lost.
-func (m *member) startManager(fresh bool) (*control.Manager, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.manager != nil {
-		return m.manager, nil
-	}
-	if !fresh && m.ident.Role != spec.RoleManager {
-		return nil, errors.New("this node is no longer a manager")
-	}
-	if m.remaking {
-		return nil, errRemaking
-	}
-	cfg, err := m.managerConfig(fresh)
-	if err != nil {
-		return nil, err
-	}
-	mgr, err := control.NewManager(cfg)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(m.ctx)
-	m.manager, m.stopMgr, m.mgrDone = mgr, cancel, make(chan struct{})
-	done := m.mgrDone
-	m.wg.Go(func() {
-		defer close(done)
-		if err := mgr.Run(ctx); err != nil && ctx.Err() == nil {
-			m.log.Error("manager stopped", "error", err)
-		}
-	})
-	m.fsm.Store(mgr)
-	m.fwd.SetManager(mgr)
-	return mgr, nil
-}
-
-// managerConfig is what this node's manager is made of. m.mu is held.
-func (m *member) managerConfig(fresh bool) (control.ManagerConfig, error) {
-	if g, err := control.LockGeneration(m.cfg.DataDir); err != nil {
-		return control.ManagerConfig{}, err
-	} else if g > 0 && len(m.sealKey) == 0 {
-		return control.ManagerConfig{}, control.LockedError{}
-	}
-	return control.ManagerConfig{
-		Node: m.asNode(spec.RoleManager), DataDir: m.cfg.DataDir, Seal: m.sealKey, Fresh: fresh, Voted: m.voted, Peer: m.peer, RaftListener: m.raft,
-		Liveness: m.liveness, Present: paths.Present, Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
-	}, nil
-}
-
-// stopManager makes this node a worker; its raft data go, as it may never vote
-// from them again. The mark that it has voted stays: the leader may count on it still.
-func (m *member) stopManager() error {
-	m.mu.Lock()
-	mgr, stop, done := m.manager, m.stopMgr, m.mgrDone
-	m.manager = nil
-	m.mu.Unlock()
-	if mgr != nil {
-		m.fwd.SetManager(nil)
-		m.fsm.Store(nil)
-		stop()
-		<-done
-	}
-	m.mu.Lock()
-	m.sealKey = nil
-	m.mu.Unlock()
-	return control.GiveUp(m.cfg.DataDir)
 }
 
 // latest returns the newest assignment, and whether the managers have sent it since the agent started.
@@ -343,7 +278,7 @@ func (m *member) start() error {
 	m.wg.Go(m.followLoop)
 	m.wg.Go(m.reportLoop)
 	m.wg.Go(m.certLoop)
-	m.wg.Go(m.keepFiles)
+	m.wg.Go(func() { m.files.Retry(m.ctx, func() { m.saveIdentity(); m.cache.Save() }) })
 	m.run(func(ctx context.Context) {
 		m.sweepVolumes() // before the node reports that it runs containers
 		m.images.Run(ctx)
@@ -364,6 +299,7 @@ func (m *member) stop() {
 	m.listener.Close()
 	m.peer.Close()
 	m.wg.Wait()
+	m.manager.Wait()
 	m.peer.Close() // what was dialed meanwhile
 	if m.tasks != nil {
 		m.tasks.Wait()
@@ -589,7 +525,8 @@ func (m *member) report() error {
 	sent := m.tasks.Statuses()
 	failed := slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed())
 	m.mu.Lock()
-	req.Applied, req.ManagerReady = m.follows, m.manager != nil
+	req.Applied = m.follows
+	m.manager.Report(req)
 	req.Halting = m.halting
 	// Who sends requests to a node that is ready finds its published ports there.
 	req.Wiring = m.follows == 0 && time.Since(m.began) < wireWait

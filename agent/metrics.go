@@ -1,6 +1,9 @@
 package agent
 
-import "github.com/shoalnet/shoal/agent/internal/metrics"
+import (
+	"github.com/shoalnet/shoal/agent/internal/disk"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
+)
 
 var (
 	descNodeInfo = metrics.Desc("node_info", "Always 1; the labels say which node this is.", "cluster", "id", "node", "role", "data_path")
@@ -12,14 +15,14 @@ func (m *member) collectors() []metrics.Collector {
 	return []metrics.Collector{
 		metrics.From(m.g.Collector().Collect),
 		metrics.From(m.dns.Collector().Collect),
-		m.collectManager,
+		m.manager.Collect,
 		m.traffic.Collect,
 		m.kernel.Collect,
 		m.kernel.DropsCollector(m.ctx),
 		metrics.Peer(m.peer.Stats),
 		m.collectCertificate,
 		m.claims.Collect,
-		m.collectDisk,
+		disk.Faults(m.diskFaults).Collect,
 	}
 }
 

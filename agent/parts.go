@@ -40,7 +40,7 @@ func (m *member) build() {
 	m.claims = claims.New(claims.Config{
 		Cluster: m.ident.Cluster.ID, Node: m.ident.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
 		Assignment: m.assignment, Changed: m.data.Wake, Log: m.log,
-		Saved: func(err error) { m.kept.note("address owners", err) },
+		Saved: m.files.Saved("address owners"),
 	})
 	m.paths = paths.New(paths.Config{
 		Instance: m.cfg.Instance, Self: m.self, View: m.data.View, Failed: m.data.Overlay.Failed, Announce: m.g.SetPath,

@@ -11,19 +11,13 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// leaderless is how long a cluster that is to be made anew is looked at for a
-// leader: one that has just died is known for a moment longer.
-const leaderless = 5 * time.Second
 
 // recoverCluster makes this manager's cluster anew, without the other managers.
 // Tasks and network go on meanwhile. a.mu is held.
@@ -38,11 +32,11 @@ func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, e
 	if m.role() != spec.RoleManager {
 		return nil, apierr.Precondition("this node is a worker and doesn't have the cluster's state: run this on a remaining manager; if there is none, run 'shoal leave' and 'shoal snapshot restore'")
 	}
-	if err := m.awaitNoLeader(ctx); err != nil {
+	if err := m.manager.AwaitNoLeader(ctx); err != nil {
 		return nil, err
 	}
 	var r control.Recovered
-	if err := m.remake(ctx, func(cfg control.ManagerConfig) (err error) {
+	if err := m.manager.Remake(ctx, func(cfg control.ManagerConfig) (err error) {
 		r, err = control.Recover(cfg)
 		return err
 	}); err != nil {
@@ -97,13 +91,13 @@ func (a *localAPI) restoreHere(ctx context.Context, req *shoalv1.RestoreSnapshot
 	case !req.Force:
 		return nil, apierr.Precondition("this node is already in the cluster: use --force to discard all changes since the snapshot of %s", info.Saved.UTC().Format(time.RFC3339))
 	}
-	if mgr := m.fsm.Load(); mgr == nil || !mgr.Alone() {
-		if err := m.awaitNoLeader(ctx); err != nil {
+	if mgr := m.manager.Current(); mgr == nil || !mgr.Alone() {
+		if err := m.manager.AwaitNoLeader(ctx); err != nil {
 			return nil, err
 		}
 	}
 	var r control.Recovered
-	if err := m.remake(ctx, func(cfg control.ManagerConfig) (err error) {
+	if err := m.manager.Remake(ctx, func(cfg control.ManagerConfig) (err error) {
 		cfg.Node.PublicKey = m.creds.PublicKey()
 		r, _, err = control.Restore(cfg, st)
 		return err
@@ -150,13 +144,11 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 	var r control.Recovered
 	err = func() error {
 		if tr.Unlock != "" {
-			if err := m.takeLock(&shoalv1.Lock{Key: tr.Unlock, Generation: tr.UnlockGeneration}); err != nil {
+			if err := m.manager.TakeLock(&shoalv1.Lock{Key: tr.Unlock, Generation: tr.UnlockGeneration}); err != nil {
 				return err
 			}
 		}
-		m.mu.Lock()
-		cfg, err := m.managerConfig(false)
-		m.mu.Unlock()
+		cfg, err := m.manager.StoreConfig()
 		if err != nil {
 			return err
 		}
@@ -177,14 +169,8 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 			return err
 		}
 		m.serve(a.handler(false))
-		mgr, err := m.startManager(false)
-		if err != nil {
+		if err := m.manager.Lead(); err != nil {
 			return err
-		}
-		for end := time.Now().Add(managerWait); !mgr.IsLeader(); {
-			if time.Now().After(end) || !sleep.For(m.ctx, 20*time.Millisecond) {
-				return connect.NewError(connect.CodeUnavailable, fmt.Errorf("timed out after %s: this node did not become the leader: see the agent's log", managerWait))
-			}
 		}
 		return m.start()
 	}()
@@ -196,66 +182,3 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 	a.setMember(m)
 	return a.restored(m, r, st), nil
 }
-
-// awaitNoLeader makes sure that the managers have no leader: one that has, needs
-// no recovery.
-func (m *member) awaitNoLeader(ctx context.Context) error {
-	for end := time.Now().Add(leaderless); ; {
-		mgr := m.fsm.Load()
-		if mgr == nil {
-			// It can't work: what is on its disk decides, and others may well lead.
-			if id := m.leader(); id == "" {
-				return nil
-			}
-		} else if id, _ := mgr.Leader(); id == "" {
-			return nil
-		}
-		if time.Now().After(end) {
-			return apierr.Precondition("the cluster has a leader (%s), so it needs no recovery: remove lost managers with 'shoal node rm --force'", m.assignment().NodeName(m.leader()))
-		}
-		if !sleep.For(ctx, 50*time.Millisecond) {
-			return ctx.Err()
-		}
-	}
-}
-
-// remake stops this node's manager, has its store replaced, and starts it again. It
-// returns once the manager leads, as the only one.
-func (m *member) remake(ctx context.Context, replace func(control.ManagerConfig) error) error {
-	m.mu.Lock()
-	m.remaking = true
-	mgr, stop, done := m.manager, m.stopMgr, m.mgrDone
-	m.manager = nil
-	m.mu.Unlock()
-	if mgr != nil {
-		m.fwd.SetManager(nil)
-		m.fsm.Store(nil)
-		stop()
-		<-done
-	}
-	m.mu.Lock()
-	cfg, err := m.managerConfig(false)
-	if err == nil {
-		err = replace(cfg)
-	}
-	m.remaking = false
-	m.mu.Unlock()
-	if err != nil {
-		m.keepManager()
-		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("can't recover the cluster from this node: %w", err))
-	}
-	m.keepManager()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), managerWait)
-	defer cancel()
-	for {
-		if mgr := m.fsm.Load(); mgr != nil && mgr.IsLeader() {
-			wake.Up(m.reportWake)
-			return nil
-		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return connect.NewError(connect.CodeUnavailable, fmt.Errorf("timed out after %s: the cluster was recovered, but this node did not become the leader: see the agent's log", managerWait))
-		}
-	}
-}
-
-var errRemaking = errors.New("this manager is being recovered")

@@ -14,8 +14,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -41,7 +39,7 @@ func (m *member) standing(id string) (role string, index uint64) {
 	if l := m.nodes.Load(); l != nil {
 		role, index = l.roles[id], l.index
 	}
-	if mgr := m.fsm.Load(); mgr != nil {
+	if mgr := m.manager.Current(); mgr != nil {
 		if r, i := mgr.Standing(id); i > index {
 			return r, i
 		}
@@ -139,7 +137,7 @@ func (m *member) mindCertificate() error {
 	if err := errors.Join(err, m.settleCertificate()); err != nil {
 		return err
 	}
-	if err := m.keepLock(); err != nil {
+	if err := m.manager.KeepLock(); err != nil {
 		return err
 	}
 	if want != role && want == spec.RoleManager {
@@ -178,7 +176,7 @@ func (m *member) settleCertificate() error {
 	if m.renewed == nil {
 		return nil
 	}
-	if err := m.takeLock(m.renewed.Lock); err != nil {
+	if err := m.manager.TakeLock(m.renewed.Lock); err != nil {
 		return err
 	}
 	m.renewed = nil
@@ -199,7 +197,7 @@ func (m *member) setRole(role string) error {
 	var err error
 	if role == spec.RoleManager {
 		m.leftover = false
-		m.keepManager()
+		m.manager.Keep()
 	} else {
 		err = m.giveUp()
 	}
@@ -211,35 +209,12 @@ func (m *member) setRole(role string) error {
 // giveUp ends this node's part among the managers, and removes what it had for it: again,
 // for as long as the disk refuses that.
 func (m *member) giveUp() error {
-	err := m.stopManager()
+	err := m.manager.Stop()
 	if m.leftover = err != nil; m.leftover {
 		return fmt.Errorf("can't remove the old Raft log: %w", err)
 	}
 	return nil
 }
-
-// awaitManager waits until the managers count on this node as one of them. With a large
-// log and a slow network that takes longer than anybody should wait: then it returns what
-// goes on.
-func (m *member) awaitManager(ctx context.Context, mgr *control.Manager) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, managerWait)
-	defer cancel()
-	for {
-		id, _ := mgr.Leader()
-		if id != "" && mgr.IsVoter() {
-			return "", nil
-		}
-		if !sleep.For(ctx, 10*time.Millisecond) {
-			if id != "" { // only who gets its log hears of a leader
-				return "it is still receiving the managers' log and has no vote yet: 'shoal node ls' shows how far it is", nil
-			}
-			return "", connect.NewError(connect.CodeUnavailable, fmt.Errorf("timed out after %s: this node did not become a manager: check the managers' logs, and that they can reach this node at %s", managerWait, m.listener.Addr()))
-		}
-	}
-}
-
-// managerWait bounds the time that a joining manager waits for the others.
-const managerWait = time.Minute
 
 // certificateChecks looks at the node's certificate. Renewal begins at 80 % of
 // its life at the latest: one that has less than a tenth left was not renewed
@@ -298,46 +273,6 @@ func (a *Agent) PeerStats() (peer.Stats, peer.Info, bool) {
 	}
 	info, ok := m.creds.Info()
 	return m.peer.Stats(), info, ok
-}
-
-// takeLock makes a lock for the store that this node is about to have as a
-// manager, if the cluster's managers are locked.
-func (m *member) takeLock(l *shoalv1.Lock) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if l.GetKey() == "" || m.manager != nil {
-		return nil
-	}
-	if g, err := control.LockGeneration(m.cfg.DataDir); err != nil || g > 0 {
-		return err // it has one
-	}
-	key := control.NewSealKey()
-	if err := control.WriteLock(m.cfg.DataDir, l.Key, l.Generation, key); err != nil {
-		return err
-	}
-	m.sealKey = key
-	return nil
-}
-
-// keepLock seals the key of the store anew when the unlock key was rotated.
-func (m *member) keepLock() error {
-	m.mu.Lock()
-	key := m.sealKey
-	m.mu.Unlock()
-	mgr := m.fsm.Load()
-	if mgr == nil || len(key) == 0 {
-		return nil
-	}
-	unlock, now := mgr.UnlockKey()
-	have, err := control.LockGeneration(m.cfg.DataDir)
-	if err != nil || unlock == "" || now <= have {
-		return err
-	}
-	if err := control.WriteLock(m.cfg.DataDir, unlock, now, key); err != nil {
-		return err
-	}
-	m.log.Info("unlock key changed", "generation", now)
-	return nil
 }
 
 // checkCertificate reports what is wrong with the node's certificate.

@@ -1,0 +1,63 @@
+package manager
+
+import (
+	"errors"
+
+	"github.com/shoalnet/shoal/agent/internal/disk"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control"
+)
+
+// Leader is the ID of the managers' leader as far as this node knows.
+func (h *Host) Leader() string {
+	h.mu.Lock()
+	mgr := h.manager
+	h.mu.Unlock()
+	if mgr == nil {
+		return ""
+	}
+	id, _ := mgr.Leader()
+	return id
+}
+
+// Fault is why this node does not work as the manager that it is; nil when it
+// does, or is none.
+func (h *Host) Fault() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.err == nil && h.manager != nil {
+		return h.manager.Stuck()
+	}
+	return h.err
+}
+
+const lostHint = "it rejoins automatically when the other managers have a leader. If no manager has the cluster's state any more, run 'shoal snapshot restore', or 'shoal leave --force' and then 'shoal init' or 'shoal join'"
+
+// Faults returns what keeps the manager from working with its store. diskHint is the advice for a failing disk.
+func (h *Host) Faults(diskHint string) []disk.Fault {
+	const name = "managers' log"
+	var lost *control.StoreLostError
+	var stuck *control.StuckError
+	err, hint := h.Fault(), "the agent retries every second, and the node's tasks continue"
+	if errors.As(err, &lost) {
+		hint = lostHint
+	} else if errors.As(err, &stuck) {
+		hint = "upgrade Shoal on this node; its tasks continue"
+	}
+	out := disk.FaultOf(name, err, hint)
+	if mgr := h.Current(); mgr != nil {
+		out = append(out, disk.FaultOf(name, mgr.DiskErr(), diskHint)...)
+	}
+	return out
+}
+
+// Report adds to a report whether a manager runs.
+func (h *Host) Report(req *shoalv1.ReportRequest) { req.ManagerReady = h.Current() != nil }
+
+// Collect sends the metrics of the manager, if one runs.
+func (h *Host) Collect(out metrics.Sink) {
+	if mgr := h.Current(); mgr != nil {
+		mgr.Collect(out)
+	}
+}
