@@ -5,30 +5,8 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// followLoop tells the managers which assignment the kernel follows: whoever
-// changed a service waits for it.
-func (m *member) followLoop() {
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-m.assignWake:
-		}
-		a := m.assignment()
-		m.hear(m.ctx, a.Everywhere())
-		if m.data.Applied(m.ctx) != nil {
-			return
-		}
-		m.mu.Lock()
-		m.follows = a.Index
-		m.mu.Unlock()
-		wake.Up(m.reportWake)
-	}
-}
 
 // assign takes a fresh assignment.
 func (m *member) assign(a *assignment.Assignment) {
@@ -52,7 +30,7 @@ func (m *member) assign(a *assignment.Assignment) {
 		m.tasks.Assign(m.ident.NodeID, a.Tasks, true)
 	}
 	m.data.Wake()
-	wake.Up(m.assignWake)
+	m.reports.Assigned()
 }
 
 // follow takes up what the managers decided of this node itself: its name, and its

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/wake"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -36,7 +36,7 @@ func (m *member) trustGossip() {
 		m.log.Error("can't use the gossip keys from the managers", "error", err)
 	}
 	if !slices.Equal(had, m.g.KeyIDs()) {
-		wake.Up(m.reportWake)
+		m.reports.Wake()
 	}
 	c := &m.directory
 	c.mu.Lock()
@@ -182,4 +182,16 @@ func (m *member) controlAddr(id string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("this node doesn't know node %s", id)
+}
+
+// reportGossip adds to a report which gossip keys the node has, and which nodes are dead according to gossip.
+func (m *member) reportGossip(req *shoalv1.ReportRequest) {
+	if ids := m.g.KeyIDs(); len(ids) > 0 {
+		req.GossipKeyUsed, req.GossipKey = uint64(ids[0]), uint64(slices.Max(ids))
+	}
+	for _, p := range m.g.Snapshot().Members {
+		if p.Liveness == spec.PeerDead {
+			req.DeadPeers = append(req.DeadPeers, p.Peer.ID)
+		}
+	}
 }

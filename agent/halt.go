@@ -3,8 +3,6 @@ package agent
 import (
 	"context"
 	"time"
-
-	"github.com/shoalnet/shoal/agent/internal/wake"
 )
 
 // haltTime bounds how long a machine that goes down waits for its tasks: their drain, and
@@ -20,9 +18,6 @@ func (m *member) halt() {
 	m.log.Info("machine is shutting down; draining and stopping tasks")
 	ctx, cancel := context.WithTimeout(m.ctx, haltTime)
 	defer cancel()
-	m.mu.Lock()
-	m.halting = true
-	m.mu.Unlock()
-	wake.Up(m.reportWake) // the managers replace at once what they can
+	m.reports.Halt()
 	m.tasks.Halt(ctx)
 }

@@ -1,12 +1,9 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
-	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -19,7 +16,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/claims"
@@ -34,10 +30,10 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -46,17 +42,9 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/gossip"
-	"github.com/shoalnet/shoal/internal/findings"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
-)
-
-// Timers of a member.
-const (
-	reportTimeout = 2 * time.Second // one report
-	wireWait      = 5 * time.Second // for this node's kernel to follow the cluster, after a start: then it counts as ready all the same
 )
 
 // member is the node's life in one cluster.
@@ -87,18 +75,16 @@ type member struct {
 	doctor     func(ctx context.Context, full bool) *shoalv1.DoctorResponse
 	manager    *manager.Host
 	files      *disk.Files
+	reports    *report.Reporter
 	data       *dataplane.Dataplane
 
-	reportWake chan struct{} // size 1
-	assignWake chan struct{} // size 1
-	certWake   chan struct{} // size 1
-	cache      *cache.File
-	paths      *paths.Watcher
-	listeners  findings.Watch
-	claims     *claims.Verifier
-	metrics    *metrics.Registry // the agent's; nil: none
-	requests   *requestlog.Log
-	evicted    func(reason string) // told once when the managers no longer know this node
+	certWake chan struct{} // size 1
+	cache    *cache.File
+	paths    *paths.Watcher
+	claims   *claims.Verifier
+	metrics  *metrics.Registry // the agent's; nil: none
+	requests *requestlog.Log
+	evicted  func(reason string) // told once when the managers no longer know this node
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -118,12 +104,7 @@ type member struct {
 	mu       sync.Mutex
 	assigned *assignment.Assignment
 	fresh    bool  // assigned came from the managers since the start
-	halting  bool  // its machine goes down
 	certErr  error // why the certificate or the role is not as it should be; nil: it is
-	acked    map[string]spec.TaskStatus
-	began    time.Time // when the agent started
-	answered time.Time // when a manager last answered, or the agent started
-	follows  uint64    // index of the newest assignment that the kernel follows
 }
 
 // newMember opens the control port. Nothing is started.
@@ -135,7 +116,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel,
-		reportWake: make(chan struct{}, 1), assignWake: make(chan struct{}, 1), certWake: make(chan struct{}, 1), acked: map[string]spec.TaskStatus{}}
+		certWake: make(chan struct{}, 1)}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
@@ -151,8 +132,12 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
 	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(cfg.Socket)), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
+	m.reports = report.New(report.Config{
+		Node: func() spec.Node { return m.node("") }, CPUs: cfg.CPUs, Labels: cfg.Labels, Assignment: m.assignment,
+		Managers: m.client, Log: log,
+	})
 	m.manager = manager.New(ctx, manager.Config{
-		DataDir: cfg.DataDir, Self: m.self, Managers: m.client, Serve: m.fwd.SetManager, Changed: m.wakeReports, Log: log,
+		DataDir: cfg.DataDir, Self: m.self, Managers: m.client, Serve: m.fwd.SetManager, Changed: m.reports.Wake, Log: log,
 		NodeName: func(id string) string { return m.assignment().NodeName(id) },
 		Base: func() control.ManagerConfig {
 			return control.ManagerConfig{
@@ -190,17 +175,6 @@ func (m *member) latest() (*assignment.Assignment, bool) {
 func (m *member) assignment() *assignment.Assignment {
 	a, _ := m.latest()
 	return a
-}
-
-// wakeReports has a report sent soon.
-func (m *member) wakeReports() { wake.Up(m.reportWake) }
-
-// reportAll sends every status again: another leader may not have what the last one was told.
-func (m *member) reportAll() {
-	m.mu.Lock()
-	m.acked = map[string]spec.TaskStatus{}
-	m.mu.Unlock()
-	wake.Up(m.reportWake)
 }
 
 // self returns who this node is now.
@@ -265,18 +239,17 @@ func (m *member) start() error {
 	})
 	m.trustGossip()
 	m.joinKnown()
-	m.answer() // silence begins now
-	m.began = m.answered
+	m.reports.Begin()
 	m.wg.Go(func() { m.tasks.Run(m.ctx, m.ident.NodeID, m.latest) })
 	m.wg.Go(func() { m.data.Run(m.ctx, g) })
 	stream := &assignment.Stream{
 		Node: m.ident.NodeID, Managers: m.client, Latest: m.latest, Replaced: m.fwd.Replaced,
-		Answered: m.answer, Opened: m.reportAll, Take: m.assign, Evicted: m.evicted, Log: m.log,
+		Answered: m.reports.Answered, Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
 	}
 	m.run(stream.Run)
 	m.run(m.cache.Run)
-	m.wg.Go(m.followLoop)
-	m.wg.Go(m.reportLoop)
+	m.wg.Go(func() { m.reports.Follow(m.ctx, m.applied) })
+	m.wg.Go(func() { m.reports.Run(m.ctx, m.reported()) })
 	m.wg.Go(m.certLoop)
 	m.wg.Go(func() { m.files.Retry(m.ctx, func() { m.saveIdentity(); m.cache.Save() }) })
 	m.run(func(ctx context.Context) {
@@ -403,11 +376,11 @@ func (m *member) Publish() {
 	m.say()
 	m.publishMu.Unlock()
 	m.data.Wake()
-	wake.Up(m.reportWake)
+	m.reports.Wake()
 }
 
 // PublishStatus implements runner.Node.
-func (m *member) PublishStatus() { wake.Up(m.reportWake) }
+func (m *member) PublishStatus() { m.reports.Wake() }
 
 // say tells gossip what runs here, once all of it is known. publishMu is held.
 func (m *member) say() {
@@ -422,29 +395,6 @@ func (m *member) Network(id string) (spec.Network, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.assigned.Plane().Network(id)
-}
-
-// Alone implements runner.Node. A report whose answer was lost may have told a manager all
-// the same: what that one decided ends the task when it is heard of.
-func (m *member) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if t.Service == "" || m.assigned == nil || time.Since(m.answered) < assignment.AloneAfter+m.assigned.ReportEvery()-assignment.ReportInterval || m.acked[t.ID].State.Ended() {
-		return 0, false
-	}
-	i := slices.IndexFunc(m.assigned.Services, func(s spec.Service) bool { return s.ID == t.Service })
-	if i < 0 {
-		return 0, false
-	}
-	sp := m.assigned.Services[i].Spec
-	return sp.RestartWait(t.Attempt + 1), sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
-}
-
-// answer notes that a manager has.
-func (m *member) answer() {
-	m.mu.Lock()
-	m.answered = time.Now()
-	m.mu.Unlock()
 }
 
 // Served implements runner.Node, as far as is known here.
@@ -482,101 +432,6 @@ func (m *member) Wired(ctx context.Context, t spec.Task) error {
 	return m.data.Wired(ctx, t)
 }
 
-// ---- reports ----
-
-func (m *member) reportLoop() {
-	ticker := time.NewTicker(assignment.ReportInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-m.reportWake:
-		case <-ticker.C:
-		}
-		if m.assignment().IsLarge() && !sleep.Behind(m.ctx, assignment.ReportInterval/2) {
-			return
-		}
-		select {
-		case <-m.reportWake: // this report has it
-		default:
-		}
-		m.mu.Lock()
-		ticker.Reset(m.assigned.ReportEvery())
-		m.mu.Unlock()
-		if err := m.report(); err != nil && m.ctx.Err() == nil {
-			m.log.Debug("report failed", "error", err)
-			if apierr.Removed(err) {
-				m.evicted(err.Error())
-			}
-			sleep.For(m.ctx, m.assignment().Patience(100*time.Millisecond))
-			wake.Up(m.reportWake)
-		}
-	}
-}
-
-func (m *member) report() error {
-	req := &shoalv1.ReportRequest{Node: m.ident.NodeID, Tasks: map[string]*shoalv1.TaskStatus{}, Addr: m.ident.Addr.String(),
-		ControlPort: int32(m.ident.ControlPort), GossipPort: int32(m.ident.GossipPort), DataPath: m.cfg.VIP.Name(), Platform: platform,
-		Level: state.Level, Build: m.cfg.Version, NanoCpus: int64(cmp.Or(m.cfg.CPUs, goruntime.NumCPU())) * 1e9, Memory: int64(min(usage.NodeMemory(), math.MaxInt64)), EngineLabels: m.cfg.Labels}
-	m.images.Report(req)
-	m.encryption.Report(req)
-	req.TasksKnown = m.tasks.Known() // before: what it says is in what follows
-	sent := m.tasks.Statuses()
-	failed := slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed())
-	m.mu.Lock()
-	req.Applied = m.follows
-	m.manager.Report(req)
-	req.Halting = m.halting
-	// Who sends requests to a node that is ready finds its published ports there.
-	req.Wiring = m.follows == 0 && time.Since(m.began) < wireWait
-	if info, ok := m.creds.Info(); ok {
-		req.CertificateRoot = info.Root
-	}
-	if ids := m.g.KeyIDs(); len(ids) > 0 {
-		req.GossipKeyUsed, req.GossipKey = uint64(ids[0]), uint64(slices.Max(ids))
-	}
-	req.Faults = faultsOf(m.assigned, failed)
-	for id := range m.acked {
-		if _, ok := sent[id]; !ok {
-			delete(m.acked, id)
-		}
-	}
-	if m.assigned == nil || m.assigned.Level < 4 { // what is not told before
-		for id, st := range sent {
-			if st.Health = ""; m.assigned == nil || m.assigned.Level < 2 {
-				st.Listened = false
-			}
-			sent[id] = st
-		}
-	}
-	maps.DeleteFunc(sent, func(id string, st spec.TaskStatus) bool { return m.acked[id] == st || st.At == 0 })
-	m.mu.Unlock()
-	for id, st := range sent {
-		req.Tasks[id] = api.TaskStatus(st)
-	}
-	req.Findings = lookAtListeners(m) // after the rest, so that who sees a change applied sees its findings
-	for _, p := range m.g.Snapshot().Members {
-		if p.Liveness == spec.PeerDead {
-			req.DeadPeers = append(req.DeadPeers, p.Peer.ID)
-		}
-	}
-	m.paths.Report(req)
-	ctx, cancel := context.WithTimeout(m.ctx, m.assignment().Patience(reportTimeout))
-	defer cancel()
-	resp, err := m.client.Report(ctx, connect.NewRequest(req))
-	if err != nil {
-		return err
-	}
-	m.answer()
-	m.mover.Changed(resp.Msg.VolumesIndex)
-	m.images.Reported(req, resp.Msg)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	maps.Copy(m.acked, sent)
-	return nil
-}
-
 // platform is what images for this node are for (OCI image index, GOOS/GOARCH).
 const platform = goruntime.GOOS + "/" + goruntime.GOARCH
 
@@ -594,4 +449,9 @@ func (m *member) sweepVolumes() {
 	if err := m.cfg.Volumes.Sweep(); err != nil {
 		m.log.Warn("can't remove volumes left by a crash", "error", err)
 	}
+}
+
+// Alone implements runner.Node.
+func (m *member) Alone(t spec.Task, end spec.TaskStatus) (time.Duration, bool) {
+	return m.reports.Alone(t, end)
 }

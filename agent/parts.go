@@ -46,16 +46,16 @@ func (m *member) build() {
 		Instance: m.cfg.Instance, Self: m.self, View: m.data.View, Failed: m.data.Overlay.Failed, Announce: m.g.SetPath,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
-		Changed: func() { m.data.Wake(); m.wakeReports() },
+		Changed: func() { m.data.Wake(); m.reports.Wake() },
 	})
 	m.encryption = encryption.New(encryption.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
-		Unheard: m.cfg.Unheard, All: m.ident.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.wakeReports,
+		Unheard: m.cfg.Unheard, All: m.ident.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.reports.Wake,
 		Keys: func() spec.Encryption { return m.assignment().Encryption() },
 	})
 	m.images = images.New(images.Config{
 		Node: m.ident.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
-		Changed: m.wakeReports, Log: m.log,
+		Changed: m.reports.Wake, Log: m.log,
 	})
 	m.mover = mover.New(mover.Config{
 		Node: m.ident.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,

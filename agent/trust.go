@@ -180,7 +180,7 @@ func (m *member) settleCertificate() error {
 		return err
 	}
 	m.renewed = nil
-	wake.Up(m.reportWake)
+	m.reports.Wake()
 	info, _ := m.creds.Info()
 	m.log.Info("certificate renewed", "role", info.Role, "until", info.Until.UTC().Format(time.RFC3339), "ca", info.Root)
 	return nil
@@ -202,7 +202,7 @@ func (m *member) setRole(role string) error {
 		err = m.giveUp()
 	}
 	m.g.SetMeta(name, number, role)
-	wake.Up(m.reportWake)
+	m.reports.Wake()
 	return err
 }
 
@@ -290,5 +290,12 @@ func (m *member) collectCertificate(out metrics.Sink) {
 	if info, ok := m.creds.Info(); ok {
 		out.Gauge(descCertFrom, float64(info.From.Unix()))
 		out.Gauge(descCertEnd, float64(info.Until.Unix()))
+	}
+}
+
+// reportCertificate adds to a report which root has signed the node's certificate.
+func (m *member) reportCertificate(req *shoalv1.ReportRequest) {
+	if info, ok := m.creds.Info(); ok {
+		req.CertificateRoot = info.Root
 	}
 }

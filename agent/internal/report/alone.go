@@ -1,0 +1,34 @@
+package report
+
+import (
+	"slices"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Alone reports whether the node should restart a replica that has ended, because no manager responds, and after
+// which delay. A report whose answer was lost may have told a manager all
+// the same: what that one decided ends the task when it is heard of.
+func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.cfg.Assignment()
+	if t.Service == "" || a == nil || time.Since(r.answered) < assignment.AloneAfter+a.ReportEvery()-assignment.ReportInterval || r.acked[t.ID].State.Ended() {
+		return 0, false
+	}
+	i := slices.IndexFunc(a.Services, func(s spec.Service) bool { return s.ID == t.Service })
+	if i < 0 {
+		return 0, false
+	}
+	sp := a.Services[i].Spec
+	return sp.RestartWait(t.Attempt + 1), sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
+}
+
+// Answered notes that a manager has answered.
+func (r *Reporter) Answered() {
+	r.mu.Lock()
+	r.answered = time.Now()
+	r.mu.Unlock()
+}

@@ -1,0 +1,26 @@
+package report
+
+import (
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
+)
+
+// Listeners adds to reports what is wrong with where a node's programs listen.
+type Listeners struct {
+	Reader     findings.Reader // nil: nothing is known
+	Assignment func() *assignment.Assignment
+	Tasks      func() []findings.Task // returns the tasks whose programs are expected to listen
+
+	watch findings.Watch
+}
+
+// Report is one of Node.Parts.
+func (l *Listeners) Report(req *shoalv1.ReportRequest) {
+	if a := l.Assignment(); l.Reader != nil && a.Known() {
+		assigned := findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}
+		req.Findings = l.watch.Look(l.Reader, assigned, l.Tasks(), time.Now())
+	}
+}

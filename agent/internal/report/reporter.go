@@ -1,0 +1,211 @@
+// Package report tells the leader how a node and its tasks are. Each part of the agent adds its own fields to a
+// report.
+package report
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"math"
+	goruntime "runtime"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/usage"
+	"github.com/shoalnet/shoal/agent/internal/wake"
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	reportTimeout = 2 * time.Second // for one report
+	// wireWait is how long a node that has started waits for its kernel to follow the cluster. After that it counts
+	// as ready all the same.
+	wireWait = 5 * time.Second
+)
+
+// Managers is the call that a Reporter makes to the leader.
+type Managers interface {
+	Report(context.Context, *connect.Request[shoalv1.ReportRequest]) (
+		*connect.Response[shoalv1.ReportResponse], error)
+}
+
+// Config is what a Reporter knows from the beginning.
+type Config struct {
+	Node       func() spec.Node // returns this node as the managers list it
+	CPUs       int              // cores that tasks can use; 0: those of this process
+	Labels     map[string]string
+	Assignment func() *assignment.Assignment
+	Managers   Managers
+	Log        *slog.Logger
+}
+
+// Tasks are the tasks of a node. See runner.Tasks.
+type Tasks interface {
+	Known() bool
+	Statuses() map[string]spec.TaskStatus
+}
+
+// Node is the running node that reports describe.
+type Node struct {
+	Tasks Tasks
+	// Failed returns the objects of virtual IPs and published ports that can't be set up.
+	Failed func() []reconcile.ObjectStatus
+	// Parts add their own fields to a report. They run after the applied index is read, so whoever sees a change
+	// applied also sees what they found.
+	Parts []func(*shoalv1.ReportRequest)
+	// Reported gets each report with the leader's answer.
+	Reported func(*shoalv1.ReportRequest, *shoalv1.ReportResponse)
+	Evicted  func(reason string) // is called when the managers no longer know this node
+}
+
+// Reporter sends a node's reports, and remembers what the leader has acknowledged.
+type Reporter struct {
+	cfg      Config
+	wake     chan struct{} // size 1
+	assigned chan struct{} // size 1
+
+	mu       sync.Mutex
+	acked    map[string]spec.TaskStatus
+	halting  bool      // the machine goes down
+	began    time.Time // when the node started
+	answered time.Time // when a manager last answered, or the node started
+	follows  uint64    // index of the newest assignment that the kernel follows
+}
+
+// New returns a Reporter. It sends nothing before Run.
+func New(cfg Config) *Reporter {
+	return &Reporter{cfg: cfg, wake: make(chan struct{}, 1), assigned: make(chan struct{}, 1),
+		acked: map[string]spec.TaskStatus{}}
+}
+
+// Begin notes that the node starts. The managers' silence counts from now.
+func (r *Reporter) Begin() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.answered = time.Now()
+	r.began = r.answered
+}
+
+// Wake has a report sent soon.
+func (r *Reporter) Wake() { wake.Up(r.wake) }
+
+// Resend has every task's status sent again: a new leader may not have what the last one was told.
+func (r *Reporter) Resend() {
+	r.mu.Lock()
+	r.acked = map[string]spec.TaskStatus{}
+	r.mu.Unlock()
+	r.Wake()
+}
+
+// Halt tells the managers that the machine goes down, so that they replace its replicas at once.
+func (r *Reporter) Halt() {
+	r.mu.Lock()
+	r.halting = true
+	r.mu.Unlock()
+	r.Wake()
+}
+
+// Run sends reports until ctx ends: when Wake is called, and as a sign of life.
+func (r *Reporter) Run(ctx context.Context, node Node) {
+	ticker := time.NewTicker(assignment.ReportInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+		case <-ticker.C:
+		}
+		if r.cfg.Assignment().IsLarge() && !sleep.Behind(ctx, assignment.ReportInterval/2) {
+			return
+		}
+		select {
+		case <-r.wake: // this report has it
+		default:
+		}
+		ticker.Reset(r.cfg.Assignment().ReportEvery())
+		if err := r.report(ctx, node); err != nil && ctx.Err() == nil {
+			r.cfg.Log.Debug("report failed", "error", err)
+			if apierr.Removed(err) {
+				node.Evicted(err.Error())
+			}
+			sleep.For(ctx, r.cfg.Assignment().Patience(100*time.Millisecond))
+			wake.Up(r.wake)
+		}
+	}
+}
+
+// report sends one report.
+func (r *Reporter) report(ctx context.Context, node Node) error {
+	req := r.describe()
+	req.TasksKnown = node.Tasks.Known() // before: what it says is in what follows
+	sent := node.Tasks.Statuses()
+	failed := node.Failed()
+	r.mu.Lock()
+	a := r.cfg.Assignment()
+	req.Applied, req.Halting = r.follows, r.halting
+	// Who sends requests to a node that is ready finds its published ports there.
+	req.Wiring = r.follows == 0 && time.Since(r.began) < wireWait
+	r.keepNews(sent, a)
+	r.mu.Unlock()
+	req.Faults = faultsOf(a, failed)
+	for id, st := range sent {
+		req.Tasks[id] = api.TaskStatus(st)
+	}
+	for _, add := range node.Parts {
+		add(req)
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.Patience(reportTimeout))
+	defer cancel()
+	resp, err := r.cfg.Managers.Report(ctx, connect.NewRequest(req))
+	if err != nil {
+		return err
+	}
+	r.Answered()
+	node.Reported(req, resp.Msg)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.Copy(r.acked, sent)
+	return nil
+}
+
+// describe returns a report with the facts about the machine.
+func (r *Reporter) describe() *shoalv1.ReportRequest {
+	n := r.cfg.Node()
+	return &shoalv1.ReportRequest{
+		Node: n.ID, Addr: n.Addr.String(), ControlPort: int32(n.ControlPort), GossipPort: int32(n.GossipPort),
+		DataPath: n.DataPath, Platform: n.Platform, Level: state.Level, Build: n.Build, EngineLabels: r.cfg.Labels,
+		NanoCpus: int64(cmp.Or(r.cfg.CPUs, goruntime.NumCPU())) * 1e9,
+		Memory:   int64(min(usage.NodeMemory(), math.MaxInt64)),
+		Tasks:    map[string]*shoalv1.TaskStatus{},
+	}
+}
+
+// keepNews removes from statuses what the leader has already, and what the cluster's level doesn't allow. r.mu is
+// held.
+func (r *Reporter) keepNews(statuses map[string]spec.TaskStatus, a *assignment.Assignment) {
+	for id := range r.acked {
+		if _, ok := statuses[id]; !ok {
+			delete(r.acked, id)
+		}
+	}
+	if a == nil || a.Level < 4 {
+		for id, st := range statuses {
+			if st.Health = ""; a == nil || a.Level < 2 {
+				st.Listened = false
+			}
+			statuses[id] = st
+		}
+	}
+	maps.DeleteFunc(statuses, func(id string, st spec.TaskStatus) bool { return r.acked[id] == st || st.At == 0 })
+}

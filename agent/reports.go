@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"context"
+	"slices"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/agent/internal/report"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/reconcile"
+)
+
+// reported returns the parts of the node that its reports describe.
+func (m *member) reported() report.Node {
+	listeners := &report.Listeners{Assignment: m.assignment, Tasks: func() []findings.Task {
+		return m.tasks.Listeners(ownnet.CutOff(m.ctx, m.cfg.Tracer, m.data.View()))
+	}}
+	listeners.Reader, _ = m.cfg.Tracer.(findings.Reader)
+	return report.Node{
+		Tasks:  m.tasks,
+		Failed: func() []reconcile.ObjectStatus { return slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed()) },
+		Parts: []func(*shoalv1.ReportRequest){
+			m.images.Report,
+			m.encryption.Report,
+			m.manager.Report,
+			m.reportCertificate,
+			listeners.Report,
+			m.reportGossip,
+			m.paths.Report,
+		},
+		Reported: func(req *shoalv1.ReportRequest, resp *shoalv1.ReportResponse) {
+			m.mover.Changed(resp.VolumesIndex)
+			m.images.Reported(req, resp)
+		},
+		Evicted: m.evicted,
+	}
+}
+
+// applied waits until the kernel follows an assignment.
+func (m *member) applied(ctx context.Context, a *assignment.Assignment) error {
+	m.hear(ctx, a.Everywhere())
+	return m.data.Applied(ctx)
+}
