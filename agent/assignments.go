@@ -34,7 +34,7 @@ func (m *member) assign(a *assignment.Assignment) {
 }
 
 // follow takes up what the managers decided of this node itself: its name, and its
-// number, which a node.json from elsewhere may have wrong. The role is setRole's.
+// number, which a node.json from elsewhere may have wrong. The role is left to m.renewal.
 func (m *member) follow(n spec.Node) {
 	m.mu.Lock()
 	was := *m.ident
@@ -48,7 +48,13 @@ func (m *member) follow(n spec.Node) {
 	}
 	m.log.Info("node changed by the managers", "name", now.Name, "number", now.Number)
 	m.saveIdentity()
-	m.g.SetMeta(now.Name, now.Number, now.Role)
+	m.announce()
+}
+
+// announce tells the other nodes this node's name, number and role.
+func (m *member) announce() {
+	id := m.self()
+	m.g.SetMeta(id.Name, id.Number, id.Role)
 }
 
 // joinKnown gives gossip the addresses of the cluster's nodes.

@@ -26,7 +26,7 @@ func (m *member) checks() []doctor.Check {
 	cfg := m.cfg
 	return []doctor.Check{
 		checks.Membership,
-		m.checkCertificate,
+		m.renewal.Check,
 		checks.Version,
 		checks.Nodes{Gossip: m.g.Snapshot, Client: m.peer.NodesBy}.Check,
 		checks.Ports,

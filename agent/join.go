@@ -221,10 +221,13 @@ func controlAddrOf(n *shoalv1.NodeInfo) string {
 	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
 }
 
+// unjoinTimeout bounds unjoin.
+const unjoinTimeout = 5 * time.Second
+
 // unjoin tells the managers that a node which they have taken in did not come to
 // work.
 func (m *member) unjoin(ctx context.Context, managers []*shoalv1.NodeInfo) error {
-	ctx, cancel := context.WithTimeout(ctx, certTimeout)
+	ctx, cancel := context.WithTimeout(ctx, unjoinTimeout)
 	defer cancel()
 	client := m.peer.Managers()
 	defer client.CloseIdleConnections()

@@ -8,7 +8,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/images"
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -68,6 +67,6 @@ func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.Unlo
 	if err := m.manager.Unlock(ctx, req.Msg.Key); err != nil {
 		return nil, err
 	}
-	wake.Up(m.certWake)
+	m.renewal.Wake()
 	return connect.NewResponse(&shoalv1.UnlockResponse{}), nil
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
@@ -76,9 +77,9 @@ type member struct {
 	manager    *manager.Host
 	files      *disk.Files
 	reports    *report.Reporter
+	renewal    *renewal.Renewer
 	data       *dataplane.Dataplane
 
-	certWake chan struct{} // size 1
 	cache    *cache.File
 	paths    *paths.Watcher
 	claims   *claims.Verifier
@@ -93,18 +94,13 @@ type member struct {
 	publishMu sync.Mutex  // orders SetEndpoints
 	said      atomic.Bool // gossip was told of all that runs here
 
-	// certLoop's.
-	renewed  *shoalv1.RenewCertificateResponse // by what the managers said; nil: that is done with
-	leftover bool                              // what it had as a manager is to be removed still
-
 	saveMu sync.Mutex // one writer of each file at a time
 
 	directory directory
 
 	mu       sync.Mutex
 	assigned *assignment.Assignment
-	fresh    bool  // assigned came from the managers since the start
-	certErr  error // why the certificate or the role is not as it should be; nil: it is
+	fresh    bool // assigned came from the managers since the start
 }
 
 // newMember opens the control port. Nothing is started.
@@ -115,8 +111,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 		return nil, listen.Explain("control", "tcp", addr, "--control-port", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel,
-		certWake: make(chan struct{}, 1)}
+	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel}
 	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	m.http, m.raft = m.peer.Listen(ln)
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
@@ -250,7 +245,7 @@ func (m *member) start() error {
 	m.run(m.cache.Run)
 	m.wg.Go(func() { m.reports.Follow(m.ctx, m.applied) })
 	m.wg.Go(func() { m.reports.Run(m.ctx, m.reported()) })
-	m.wg.Go(m.certLoop)
+	m.run(m.renewal.Run)
 	m.wg.Go(func() { m.files.Retry(m.ctx, func() { m.saveIdentity(); m.cache.Save() }) })
 	m.run(func(ctx context.Context) {
 		m.sweepVolumes() // before the node reports that it runs containers

@@ -20,7 +20,7 @@ func (m *member) collectors() []metrics.Collector {
 		m.kernel.Collect,
 		m.kernel.DropsCollector(m.ctx),
 		metrics.Peer(m.peer.Stats),
-		m.collectCertificate,
+		m.renewal.Collect,
 		m.claims.Collect,
 		disk.Faults(m.diskFaults).Collect,
 	}

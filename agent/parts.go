@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/usage"
@@ -74,5 +75,15 @@ func (m *member) build() {
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
 		Locate: m.controlAddr, Nodes: m.byID.Transport, Log: m.log,
+	})
+	m.renewal = renewal.New(renewal.Config{
+		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self, Latest: m.latest, Managers: m.client, Manager: m.manager,
+		Announce: m.announce, Redial: m.peer.Redial, Refusal: m.fwd.Refusal, Changed: m.reports.Wake, Log: m.log,
+		SetRole: func(role string) {
+			m.mu.Lock()
+			m.ident.Role = role
+			m.mu.Unlock()
+			m.saveIdentity()
+		},
 	})
 }

@@ -25,7 +25,7 @@ func (m *member) reported() report.Node {
 			m.images.Report,
 			m.encryption.Report,
 			m.manager.Report,
-			m.reportCertificate,
+			m.renewal.Report,
 			listeners.Report,
 			m.reportGossip,
 			m.paths.Report,

@@ -1,0 +1,86 @@
+package renewal
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/peer"
+)
+
+// Check reports what is wrong with the node's certificate.
+func (c *Renewer) Check(_ context.Context, _ *doctor.Node, r *doctor.Report) {
+	r.Add("certificate", c.certificateChecks(time.Now())...)
+}
+
+// certificateChecks looks at the node's certificate. Renewal begins at 80 % of
+// its life at the latest: one that has less than a tenth left was not renewed
+// for long.
+func (c *Renewer) certificateChecks(now time.Time) []doctor.Finding {
+	c.mu.Lock()
+	failed := c.err
+	c.mu.Unlock()
+	info, ok := c.cfg.Credentials.Info()
+	if !ok {
+		return []doctor.Finding{doctor.Error("this node has no certificate, so other nodes reject it", "run 'shoal leave --force', then 'shoal join'")}
+	}
+	out := certificateFindings(info, c.cfg.Self().Role, failed, now)
+	if r := c.cfg.Refusal(); r != "" {
+		out = append(out, doctor.Error("this node and the managers reject each other's certificates: "+r,
+			"if the CA was replaced while this node was away, or its certificate expired, run 'shoal leave --force', then 'shoal join'"))
+	}
+	if out == nil {
+		out = []doctor.Finding{doctor.OK(fmt.Sprintf("%s, until %s", info.Role, info.Until.UTC().Format(time.RFC3339)))}
+	}
+	return out
+}
+
+// certificateFindings is what is wrong with a certificate; it is pure.
+func certificateFindings(info peer.Info, role string, failed error, now time.Time) []doctor.Finding {
+	var out []doctor.Finding
+	until := info.Until.UTC().Format(time.RFC3339)
+	left := info.Until.Sub(now)
+	retry := "it is renewed automatically once the leader responds: check the managers with 'shoal node ls'"
+	switch {
+	case now.Before(info.From.Add(-clockSlack)):
+		out = append(out, doctor.Error(fmt.Sprintf("this node's clock is wrong: it says %s, and the certificate was issued at %s, so other nodes may reject this one",
+			now.UTC().Format(time.RFC3339), info.From.UTC().Format(time.RFC3339)), "set the clock, for example with 'timedatectl set-ntp true'"))
+	case left <= 0:
+		out = append(out, doctor.Error("certificate expired at "+until+", so other nodes reject this one", "if the clock is right, run 'shoal leave --force', then 'shoal join'"))
+	case left < info.Until.Sub(info.From)/10:
+		out = append(out, doctor.Warn(fmt.Sprintf("the certificate expires soon, at %s", until), retry))
+	}
+	if failed != nil {
+		out = append(out, doctor.Warn("can't renew the certificate: "+strings.ReplaceAll(failed.Error(), "\n", "; "), retry))
+	} else if info.Role != role {
+		out = append(out, doctor.Warn(fmt.Sprintf("the certificate is for a %s, but this node is a %s", info.Role, role), retry))
+	}
+	return out
+}
+
+// clockSlack is how much a clock may be behind without a word.
+const clockSlack = 5 * time.Minute
+
+var (
+	descCertFrom = metrics.Desc("certificate_not_before_timestamp_seconds", "When the node's certificate was issued.")
+	descCertEnd  = metrics.Desc("certificate_not_after_timestamp_seconds", "When the node's certificate ends.")
+)
+
+// Collect sends the times of the node's certificate.
+func (c *Renewer) Collect(out metrics.Sink) {
+	if info, ok := c.cfg.Credentials.Info(); ok {
+		out.Gauge(descCertFrom, float64(info.From.Unix()))
+		out.Gauge(descCertEnd, float64(info.Until.Unix()))
+	}
+}
+
+// Report adds to a report which root has signed the node's certificate.
+func (c *Renewer) Report(req *shoalv1.ReportRequest) {
+	if info, ok := c.cfg.Credentials.Info(); ok {
+		req.CertificateRoot = info.Root
+	}
+}
