@@ -332,3 +332,34 @@ func (a *Agent) handler(local bool) http.Handler {
 	}
 	return mux
 }
+
+// Heard tells how much a node has heard of its cluster.
+type Heard struct {
+	Assignment uint64 // Raft index of the newest
+	Endpoints  uint64 // gossip messages that brought news of other nodes' endpoints
+}
+
+// Heard returns the zero Heard while the node is in no cluster.
+func (a *Agent) Heard() (h Heard) {
+	m := a.current()
+	if m == nil {
+		return h
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.assigned != nil && m.g != nil {
+		h = Heard{m.assigned.Index, m.g.Stats().Deltas}
+	}
+	return h
+}
+
+// PeerStats tell how connections between nodes are; false while the node is in
+// no cluster. For metrics.
+func (a *Agent) PeerStats() (peer.Stats, peer.Info, bool) {
+	m := a.current()
+	if m == nil {
+		return peer.Stats{}, peer.Info{}, false
+	}
+	info, ok := m.creds.Info()
+	return m.peer.Stats(), info, ok
+}

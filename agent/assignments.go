@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"net/netip"
+	"context"
 	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
@@ -17,9 +17,17 @@ func (m *member) assign(a *assignment.Assignment) {
 	relisted := !m.fresh || !a.SameNodes(m.assigned.Plane())
 	m.assigned, m.fresh = a, true
 	m.mu.Unlock()
-	m.takeNodes(a)
+	m.directory.Take(a)
+	if a.Trust != nil && len(a.Trust.Roots) > 0 {
+		// They are saved by m.renewal.
+		if err := m.creds.SetRoots(a.Trust.Roots); err != nil {
+			m.log.Error("can't use the cluster's CA certificates", "error", err)
+		}
+	}
+	m.peer.Recheck()
+	m.renewal.Wake()
 	m.cache.Changed()
-	m.trustGossip()
+	m.directory.TellGossip()
 	if relisted {
 		m.joinKnown()
 		if n := a.Node(m.ident.NodeID); n != nil {
@@ -57,39 +65,6 @@ func (m *member) announce() {
 	m.g.SetMeta(id.Name, id.Number, id.Role)
 }
 
-// joinKnown gives gossip the addresses of the cluster's nodes.
-func (m *member) joinKnown() {
-	save := false
-	defer func() {
-		if save {
-			m.saveIdentity()
-		}
-	}()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned == nil {
-		return
-	}
-	var addrs []netip.AddrPort
-	var managers []string
-	for _, n := range m.assigned.Nodes {
-		if n.ID == m.ident.NodeID {
-			continue
-		}
-		if !m.assigned.Large {
-			addrs = append(addrs, netip.AddrPortFrom(n.Addr, uint16(n.GossipPort)))
-		}
-		if n.Role == spec.RoleManager {
-			managers = append(managers, netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
-		}
-	}
-	m.g.Join(addrs)
-	if len(managers) > 0 && !slices.Equal(managers, m.ident.Managers) {
-		m.ident.Managers = managers
-		save = true
-	}
-}
-
 // loadAssignment starts from the cached assignment, so that the node works while no manager is up.
 func (m *member) loadAssignment() {
 	if m.assignment() != nil {
@@ -102,5 +77,24 @@ func (m *member) loadAssignment() {
 	m.mu.Lock()
 	m.assigned = a
 	m.mu.Unlock()
-	m.nodes.Store(listOf(a))
+	m.directory.Take(a)
+}
+
+// joinKnown has gossip meet the cluster's nodes, and saves the managers' addresses for the next start.
+func (m *member) joinKnown() {
+	managers := m.directory.Join()
+	m.mu.Lock()
+	changed := len(managers) > 0 && !slices.Equal(managers, m.ident.Managers)
+	if changed {
+		m.ident.Managers = managers
+	}
+	m.mu.Unlock()
+	if changed {
+		m.saveIdentity()
+	}
+}
+
+// hear waits until the View has the endpoints of networks that are new on this node.
+func (m *member) hear(ctx context.Context, networks []string) {
+	m.directory.Hear(ctx, networks, m.data, m.claims.Withheld)
 }

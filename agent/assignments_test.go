@@ -8,7 +8,9 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/spec"
@@ -20,6 +22,7 @@ import (
 func TestUnknownAssignment(t *testing.T) {
 	m := &member{cfg: Config{DataDir: t.TempDir()}, ident: &identity.Identity{NodeID: "n1", Cluster: state.Cluster{ID: "c1"}}, log: slog.New(slog.DiscardHandler)}
 	m.cache = cache.New(cache.Config{DataDir: m.cfg.DataDir, Self: m.self, Latest: m.latest, Saved: func(error) {}, Log: m.log})
+	m.directory = directory.New(directory.Config{Manager: func() *control.Manager { return nil }})
 	path := cache.Path(m.cfg.DataDir)
 	m.loadAssignment()
 	if err := m.cache.Fault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), "the file is missing") {
@@ -36,7 +39,8 @@ func TestUnknownAssignment(t *testing.T) {
 	m.cache.Save()
 	m.assigned = nil
 	m.loadAssignment()
-	if err := m.cache.Fault(); err != nil || !m.assigned.Known() || m.nodes.Load() == nil {
+	_, index := m.directory.Standing("n1")
+	if err := m.cache.Fault(); err != nil || !m.assigned.Known() || index != 7 {
 		t.Errorf("as it should be: %+v, %v", m.assigned, err)
 	}
 	m.assigned = &assignment.Assignment{Trust: &assignment.Trust{}}

@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/claims"
+	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/identity"
@@ -56,10 +57,9 @@ type member struct {
 
 	listener *net.TCPListener // control port
 	creds    *peer.Credentials
-	peer     *peer.Peer               // this node among the others
-	nodes    atomic.Pointer[nodeList] // who is in the cluster; nil: not known yet
-	raft     *peer.Conns              // raft's share of the port
-	http     net.Listener             // the API's share of it
+	peer     *peer.Peer   // this node among the others
+	raft     *peer.Conns  // raft's share of the port
+	http     net.Listener // the API's share of it
 	fwd      *control.Forwarder
 	client   shoalv1connect.ControlClient // by way of fwd
 	byID     *http.Client                 // calls nodes by their IDs
@@ -96,7 +96,7 @@ type member struct {
 
 	saveMu sync.Mutex // one writer of each file at a time
 
-	directory directory
+	directory *directory.Directory
 
 	mu       sync.Mutex
 	assigned *assignment.Assignment
@@ -112,11 +112,16 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &member{cfg: cfg, ident: ident, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel}
-	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
-	m.http, m.raft = m.peer.Listen(ln)
+	m.directory = directory.New(directory.Config{
+		Node: ident.NodeID, Assignment: m.assignment, Log: log,
+		SavedManagers: func() []string { return m.self().Managers },
+		Manager:       func() *control.Manager { return m.manager.Current() },
+		Changed:       func() { m.reports.Wake() },
+	})
+	m.peer = peer.New(peer.Config{Credentials: creds, Standing: m.directory.Standing, Log: log, Own: netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)), OwnAt: addr})
 	patience := func(usual time.Duration) time.Duration { return m.assignment().Patience(usual) }
-	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.managerAddrs, Patience: patience, Log: log})
-	m.byID = m.peer.NodesBy(m.controlAddr)
+	m.fwd = control.NewForwarder(control.ForwarderConfig{NodeID: ident.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Patience: patience, Log: log})
+	m.byID = m.peer.NodesBy(m.directory.ControlAddr)
 	m.files = disk.NewFiles(log)
 	m.cache = cache.New(cache.Config{
 		DataDir: cfg.DataDir, Self: m.self, Latest: m.latest, Log: log,
@@ -136,11 +141,12 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 		NodeName: func(id string) string { return m.assignment().NodeName(id) },
 		Base: func() control.ManagerConfig {
 			return control.ManagerConfig{
-				Node: m.node(spec.RoleManager), Peer: m.peer, RaftListener: m.raft, Liveness: m.liveness,
+				Node: m.node(spec.RoleManager), Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness,
 				Present: paths.Present, Tuning: control.Tuning{LargeAbove: cfg.LargeAbove}, HostRoutes: cfg.HostRoutes, Log: log,
 			}
 		},
 	})
+	m.http, m.raft = m.peer.Listen(ln) // last, because a handshake asks the directory, and that asks the manager
 	return m, nil
 }
 
@@ -219,9 +225,8 @@ func (m *member) start() error {
 	if err != nil {
 		return err
 	}
-	m.mu.Lock()
-	m.g = g // the Manager and the Forwarder may run already, and look
-	m.mu.Unlock()
+	m.g = g
+	m.directory.Use(g)
 	m.build()
 	m.requests.Load()
 	m.run(m.requests.Run)
@@ -232,7 +237,7 @@ func (m *member) start() error {
 			m.log.Error("gossip stopped", "error", err)
 		}
 	})
-	m.trustGossip()
+	m.directory.TellGossip()
 	m.joinKnown()
 	m.reports.Begin()
 	m.wg.Go(func() { m.tasks.Run(m.ctx, m.ident.NodeID, m.latest) })
@@ -273,51 +278,6 @@ func (m *member) stop() {
 		m.tasks.Wait()
 		m.dns.Close()
 	}
-}
-
-// managerAddrs are the control addresses of managers, most likely to live first.
-func (m *member) managerAddrs() []string {
-	var out []string
-	add := func(a string) {
-		if !slices.Contains(out, a) {
-			out = append(out, a)
-		}
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.g != nil {
-		for _, p := range m.g.Snapshot().Members {
-			if p.Role == spec.RoleManager && p.Liveness == spec.PeerAlive && p.Peer.ID != m.ident.NodeID {
-				add(netip.AddrPortFrom(p.Addr, uint16(p.ControlPort)).String())
-			}
-		}
-	}
-	if m.assigned != nil {
-		for i := range m.assigned.Nodes {
-			if n := &m.assigned.Nodes[i]; n.Role == spec.RoleManager && n.ID != m.ident.NodeID {
-				add(netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
-			}
-		}
-	}
-	for _, a := range m.ident.Managers {
-		add(a)
-	}
-	return out
-}
-
-// liveness is this node's opinion of the others, for the manager on it.
-func (m *member) liveness() map[string]spec.Liveness {
-	out := map[string]spec.Liveness{}
-	m.mu.Lock()
-	g := m.g
-	m.mu.Unlock()
-	if g == nil {
-		return out
-	}
-	for _, p := range g.Snapshot().Members {
-		out[p.Peer.ID] = p.Liveness
-	}
-	return out
 }
 
 // Blobs implements runner.Node.
@@ -449,4 +409,13 @@ func (m *member) sweepVolumes() {
 // Alone implements runner.Node.
 func (m *member) Alone(t spec.Task, end spec.TaskStatus) (time.Duration, bool) {
 	return m.reports.Alone(t, end)
+}
+
+// networksOf returns the IDs of a task's networks, never nil.
+func networksOf(t spec.Task) []string {
+	out := make([]string, 0, len(t.Attachments))
+	for _, a := range t.Attachments {
+		out = append(out, a.Network)
+	}
+	return out
 }

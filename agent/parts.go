@@ -74,7 +74,7 @@ func (m *member) build() {
 		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
-		Locate: m.controlAddr, Nodes: m.byID.Transport, Log: m.log,
+		Locate: m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
 	})
 	m.renewal = renewal.New(renewal.Config{
 		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self, Latest: m.latest, Managers: m.client, Manager: m.manager,

@@ -27,7 +27,7 @@ func (m *member) reported() report.Node {
 			m.manager.Report,
 			m.renewal.Report,
 			listeners.Report,
-			m.reportGossip,
+			m.directory.Report,
 			m.paths.Report,
 		},
 		Reported: func(req *shoalv1.ReportRequest, resp *shoalv1.ReportResponse) {
