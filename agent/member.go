@@ -2,16 +2,12 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	goruntime "runtime"
-	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -35,8 +31,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
+	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	"github.com/shoalnet/shoal/agent/internal/usage"
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
@@ -78,6 +74,7 @@ type member struct {
 	files      *disk.Files
 	reports    *report.Reporter
 	renewal    *renewal.Renewer
+	taskNode   *tasknode.Node
 	data       *dataplane.Dataplane
 
 	cache    *cache.File
@@ -90,9 +87,6 @@ type member struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-
-	publishMu sync.Mutex  // orders SetEndpoints
-	said      atomic.Bool // gossip was told of all that runs here
 
 	saveMu sync.Mutex // one writer of each file at a time
 
@@ -230,7 +224,7 @@ func (m *member) start() error {
 	m.build()
 	m.requests.Load()
 	m.run(m.requests.Run)
-	m.tasks.Begin(m.ctx, m)
+	m.tasks.Begin(m.ctx, m.taskNode)
 
 	m.wg.Go(func() {
 		if err := g.Run(m.ctx); err != nil && m.ctx.Err() == nil {
@@ -280,113 +274,6 @@ func (m *member) stop() {
 	}
 }
 
-// Blobs implements runner.Node.
-func (m *member) Blobs(ctx context.Context, ids []string) ([]spec.Blob, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	resp, err := m.client.TaskBlobs(ctx, connect.NewRequest(&shoalv1.TaskBlobsRequest{Node: m.ident.NodeID, Ids: ids}))
-	switch connect.CodeOf(err) {
-	case connect.CodeNotFound, connect.CodePermissionDenied:
-		if err != nil {
-			return nil, fmt.Errorf("secrets and configs: %w: %w", runner.ErrNotGiven, err)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Msg.Blobs) != len(ids) {
-		return nil, fmt.Errorf("received %d secrets and configs of %d", len(resp.Msg.Blobs), len(ids))
-	}
-	var out []spec.Blob
-	for i, b := range resp.Msg.Blobs {
-		if b.GetId() != ids[i] {
-			return nil, fmt.Errorf("received secret or config %s instead of %s", b.GetId(), ids[i])
-		}
-		out = append(out, api.ToBlob(b))
-	}
-	return out, nil
-}
-
-// TemplateContext implements runner.Node.
-func (m *member) TemplateContext(t spec.Task) (spec.TemplateContext, error) {
-	node := spec.Node{ID: m.ident.NodeID, Name: m.ident.Name}
-	if t.Service == "" {
-		return spec.NewTemplateContext(spec.Service{}, node, t), nil
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned != nil {
-		for _, s := range m.assigned.Services {
-			if s.ID == t.Service {
-				return spec.NewTemplateContext(s, node, t), nil
-			}
-		}
-	}
-	return spec.TemplateContext{}, fmt.Errorf("can't expand the templates of task %s: this node doesn't know its service", t.Name)
-}
-
-// Publish implements runner.Node.
-func (m *member) Publish() {
-	m.publishMu.Lock()
-	m.say()
-	m.publishMu.Unlock()
-	m.data.Wake()
-	m.reports.Wake()
-}
-
-// PublishStatus implements runner.Node.
-func (m *member) PublishStatus() { m.reports.Wake() }
-
-// say tells gossip what runs here, once all of it is known. publishMu is held.
-func (m *member) say() {
-	if m.tasks.Whole() {
-		m.g.SetEndpoints(m.tasks.Endpoints())
-		m.said.Store(true)
-	}
-}
-
-// Network implements runner.Node.
-func (m *member) Network(id string) (spec.Network, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.assigned.Plane().Network(id)
-}
-
-// Served implements runner.Node, as far as is known here.
-func (m *member) Served(t spec.Task) bool {
-	return slices.ContainsFunc(m.g.Snapshot().Endpoints, func(e spec.Endpoint) bool {
-		return e.Service == t.Service && e.Task != t.ID && e.State == spec.EndpointActive
-	})
-}
-
-// Settled implements runner.Node.
-func (m *member) Settled(ctx context.Context) error { return m.settle(ctx, m.g.Barrier) }
-
-// SettledFor implements runner.Node.
-func (m *member) SettledFor(ctx context.Context, t spec.Task) error {
-	return m.settle(ctx, func(ctx context.Context) ([]string, error) { return m.g.BarrierOn(ctx, networksOf(t)) })
-}
-
-// settle waits for this node and for the barrier of others.
-func (m *member) settle(ctx context.Context, others func(context.Context) ([]string, error)) error {
-	local := make(chan error, 1)
-	go func() { local <- m.data.Applied(ctx) }()
-	missing, err := others(ctx)
-	if lerr := <-local; lerr != nil {
-		return fmt.Errorf("this node: %w", lerr)
-	}
-	if err != nil && len(missing) > 0 {
-		return fmt.Errorf("%w: nodes %s", err, strings.Join(missing, ", "))
-	}
-	return err
-}
-
-// Wired implements runner.Node.
-func (m *member) Wired(ctx context.Context, t spec.Task) error {
-	m.hear(ctx, networksOf(t))
-	return m.data.Wired(ctx, t)
-}
-
 // platform is what images for this node are for (OCI image index, GOOS/GOARCH).
 const platform = goruntime.GOOS + "/" + goruntime.GOARCH
 
@@ -404,18 +291,4 @@ func (m *member) sweepVolumes() {
 	if err := m.cfg.Volumes.Sweep(); err != nil {
 		m.log.Warn("can't remove volumes left by a crash", "error", err)
 	}
-}
-
-// Alone implements runner.Node.
-func (m *member) Alone(t spec.Task, end spec.TaskStatus) (time.Duration, bool) {
-	return m.reports.Alone(t, end)
-}
-
-// networksOf returns the IDs of a task's networks, never nil.
-func networksOf(t spec.Task) []string {
-	out := make([]string, 0, len(t.Attachments))
-	for _, a := range t.Attachments {
-		out = append(out, a.Network)
-	}
-	return out
 }

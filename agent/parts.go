@@ -15,6 +15,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
+	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dns"
@@ -35,6 +36,10 @@ func (m *member) build() {
 		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: examiner,
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
+	})
+	m.taskNode = tasknode.New(tasknode.Config{
+		Self: m.self, Assignment: m.assignment, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
+		Reports: m.reports, Hear: m.hear,
 	})
 	m.kernel = &kernel.Reader{Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops}
 	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assignment}

@@ -18,12 +18,8 @@ type sources struct{ *member }
 // Here implements dataplane.Sources.
 func (m sources) Here() dataplane.Here {
 	sandboxes, adopted := m.tasks.Sandboxes()
-	if adopted && !m.said.Load() {
-		// The last task was adopted a moment ago and isn't published yet. A complete View
-		// without this node's own endpoints would remove their names and cut their connections.
-		m.publishMu.Lock()
-		m.say()
-		m.publishMu.Unlock()
+	if adopted {
+		m.taskNode.PublishAdopted() // the last task may have been adopted a moment ago
 	}
 	keys := m.assignment().Encryption()
 	port := m.encryption.Port(keys)
