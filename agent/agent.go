@@ -345,10 +345,8 @@ func (a *Agent) Heard() (h Heard) {
 	if m == nil {
 		return h
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.assigned != nil && m.g != nil {
-		h = Heard{m.assigned.Index, m.g.Stats().Deltas}
+	if assigned := m.assigned.Get(); assigned != nil {
+		h = Heard{assigned.Index, m.g.Stats().Deltas}
 	}
 	return h
 }

@@ -1,22 +1,17 @@
 package agent
 
 import (
+	"cmp"
 	"context"
-	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // assign takes a fresh assignment.
 func (m *member) assign(a *assignment.Assignment) {
-	m.mu.Lock()
-	if a.Trust == nil && m.assigned != nil {
-		a.Trust = m.assigned.Trust
-	}
-	relisted := !m.fresh || !a.SameNodes(m.assigned.Plane())
-	m.assigned, m.fresh = a, true
-	m.mu.Unlock()
+	self, relisted := m.self.Get().NodeID, m.assigned.Take(a)
 	m.directory.Take(a)
 	if a.Trust != nil && len(a.Trust.Roots) > 0 {
 		// They are saved by m.renewal.
@@ -30,12 +25,12 @@ func (m *member) assign(a *assignment.Assignment) {
 	m.directory.TellGossip()
 	if relisted {
 		m.joinKnown()
-		if n := a.Node(m.ident.NodeID); n != nil {
+		if n := a.Node(self); n != nil {
 			m.follow(*n)
 		}
 	}
 	if m.tasks.HasAdopted() {
-		m.tasks.Assign(m.ident.NodeID, a.Tasks, true)
+		m.tasks.Assign(self, a.Tasks, true)
 	}
 	m.data.Wake()
 	m.reports.Assigned()
@@ -44,53 +39,37 @@ func (m *member) assign(a *assignment.Assignment) {
 // follow takes up what the managers decided of this node itself: its name, and its
 // number, which a node.json from elsewhere may have wrong. The role is left to m.renewal.
 func (m *member) follow(n spec.Node) {
-	m.mu.Lock()
-	was := *m.ident
-	if m.ident.Name = n.Name; n.Number != 0 {
-		m.ident.Number = n.Number
+	changed := m.self.Update(func(id *identity.Identity) { id.Name, id.Number = n.Name, cmp.Or(n.Number, id.Number) })
+	if changed {
+		now := m.self.Get()
+		m.log.Info("node changed by the managers", "name", now.Name, "number", now.Number)
+		m.announce()
 	}
-	now := *m.ident
-	m.mu.Unlock()
-	if now.Name == was.Name && now.Number == was.Number {
-		return
-	}
-	m.log.Info("node changed by the managers", "name", now.Name, "number", now.Number)
-	m.saveIdentity()
-	m.announce()
 }
 
 // announce tells the other nodes this node's name, number and role.
 func (m *member) announce() {
-	id := m.self()
+	id := m.self.Get()
 	m.g.SetMeta(id.Name, id.Number, id.Role)
 }
 
 // loadAssignment starts from the cached assignment, so that the node works while no manager is up.
 func (m *member) loadAssignment() {
-	if m.assignment() != nil {
+	if m.assigned.Get() != nil {
 		return // by init or join just now: the first assignment is to come
 	}
 	a := m.cache.Load()
 	if a == nil {
 		return
 	}
-	m.mu.Lock()
-	m.assigned = a
-	m.mu.Unlock()
+	m.assigned.Preset(a)
 	m.directory.Take(a)
 }
 
 // joinKnown has gossip meet the cluster's nodes, and saves the managers' addresses for the next start.
 func (m *member) joinKnown() {
-	managers := m.directory.Join()
-	m.mu.Lock()
-	changed := len(managers) > 0 && !slices.Equal(managers, m.ident.Managers)
-	if changed {
-		m.ident.Managers = managers
-	}
-	m.mu.Unlock()
-	if changed {
-		m.saveIdentity()
+	if managers := m.directory.Join(); len(managers) > 0 {
+		m.self.Update(func(id *identity.Identity) { id.Managers = managers })
 	}
 }
 

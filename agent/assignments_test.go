@@ -20,34 +20,35 @@ import (
 // assignment, and says so until the managers have said it again. What init and join
 // know before that, the keys, is no assignment either.
 func TestUnknownAssignment(t *testing.T) {
-	m := &member{cfg: Config{DataDir: t.TempDir()}, ident: &identity.Identity{NodeID: "n1", Cluster: state.Cluster{ID: "c1"}}, log: slog.New(slog.DiscardHandler)}
-	m.cache = cache.New(cache.Config{DataDir: m.cfg.DataDir, Self: m.self, Latest: m.latest, Saved: func(error) {}, Log: m.log})
+	m := &member{cfg: Config{DataDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
+	m.self = identity.NewKeeper(&identity.Identity{NodeID: "n1", Cluster: state.Cluster{ID: "c1"}}, m.cfg.DataDir, nil)
+	m.cache = cache.New(cache.Config{DataDir: m.cfg.DataDir, Self: m.self.Get, Latest: m.assigned.Latest, Saved: func(error) {}, Log: m.log})
 	m.directory = directory.New(directory.Config{Manager: func() *control.Manager { return nil }})
 	path := cache.Path(m.cfg.DataDir)
 	m.loadAssignment()
-	if err := m.cache.Fault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), "the file is missing") {
-		t.Errorf("no file: %+v, %v", m.assigned, err)
+	if err := m.cache.Fault(); m.assigned.Get() != nil || err == nil || !strings.Contains(err.Error(), "the file is missing") {
+		t.Errorf("no file: %+v, %v", m.assigned.Get(), err)
 	}
 	if err := os.WriteFile(path, []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m.loadAssignment()
-	if err := m.cache.Fault(); m.assigned != nil || err == nil || !strings.Contains(err.Error(), path) {
-		t.Errorf("{}: %+v, %v", m.assigned, err)
+	if err := m.cache.Fault(); m.assigned.Get() != nil || err == nil || !strings.Contains(err.Error(), path) {
+		t.Errorf("{}: %+v, %v", m.assigned.Get(), err)
 	}
-	m.assigned = &assignment.Assignment{Assignment: dataplane.Assignment{Index: 7, Nodes: []spec.Node{{ID: "n1"}}}}
+	m.assigned.Preset(&assignment.Assignment{Assignment: dataplane.Assignment{Index: 7, Nodes: []spec.Node{{ID: "n1"}}}})
 	m.cache.Save()
-	m.assigned = nil
+	m.assigned.Preset(nil)
 	m.loadAssignment()
 	_, index := m.directory.Standing("n1")
-	if err := m.cache.Fault(); err != nil || !m.assigned.Known() || index != 7 {
-		t.Errorf("as it should be: %+v, %v", m.assigned, err)
+	if err := m.cache.Fault(); err != nil || !m.assigned.Get().Known() || index != 7 {
+		t.Errorf("as it should be: %+v, %v", m.assigned.Get(), err)
 	}
-	m.assigned = &assignment.Assignment{Trust: &assignment.Trust{}}
+	m.assigned.Preset(&assignment.Assignment{Trust: &assignment.Trust{}})
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if m.loadAssignment(); m.cache.Fault() != nil || m.assigned == nil || m.assigned.Known() {
-		t.Errorf("after init: %+v, %v", m.assigned, m.cache.Fault())
+	if m.loadAssignment(); m.cache.Fault() != nil || m.assigned.Get() == nil || m.assigned.Get().Known() {
+		t.Errorf("after init: %+v, %v", m.assigned.Get(), m.cache.Fault())
 	}
 }

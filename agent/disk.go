@@ -20,13 +20,3 @@ func (m *member) diskFaults() []disk.Fault {
 			"free some space, for example with 'shoal image prune -a'; until then output of tasks is lost"),
 	)
 }
-
-// saveIdentity keeps node.json.
-func (m *member) saveIdentity() {
-	m.saveMu.Lock()
-	defer m.saveMu.Unlock()
-	m.mu.Lock()
-	id := *m.ident
-	m.mu.Unlock()
-	m.files.Saved("node identity")(id.Save(m.cfg.DataDir))
-}

@@ -63,7 +63,7 @@ func (a *Agent) doctor(ctx context.Context, full bool) *shoalv1.DoctorResponse {
 	if m == nil {
 		return doctor.Run(ctx, n, append(list, a.checkOutside)...)
 	}
-	n.Self, n.Assignment, n.View = m.self(), m.assignment, m.data.View
+	n.Self, n.Assignment, n.View = m.self.Get(), m.assigned.Get, m.data.View
 	n.Cluster = sync.OnceValue(func() *doctor.Cluster { return doctor.AskLeader(ctx, m.client, n.Self.NodeID, full) })
 	return doctor.Run(ctx, n, append(list, m.checks()...)...)
 }

@@ -98,7 +98,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 			return err
 		}
 		ident.Number = n.Number
-		m.assigned = &assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))}
+		m.assigned.Preset(&assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))})
 		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
 			return err
 		}
@@ -113,6 +113,6 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	}
 	a.setIdentity(ident)
 	a.setMember(m)
-	return connect.NewResponse(&shoalv1.InitResponse{Cluster: cluster.ID, Node: api.Node(m.node(spec.RoleManager)),
+	return connect.NewResponse(&shoalv1.InitResponse{Cluster: cluster.ID, Node: api.Node(m.node()),
 		WorkerToken: control.Tokens(tr, spec.RoleWorker).String(), ManagerToken: control.Tokens(tr, spec.RoleManager).String(), UnlockKey: tr.Unlock}), nil
 }

@@ -84,7 +84,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	err = func() error {
 		jctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
-		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(m.node(r.Role)), Token: token.Secret, Csr: csr}))
+		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(m.node()), Token: token.Secret, Csr: csr}))
 		if err != nil {
 			var wrong *peer.WrongClusterError
 			var handshake *peer.HandshakeError
@@ -111,7 +111,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 			return fmt.Errorf("the manager's answer has a certificate for node %s of cluster %s", info.ID, info.Cluster)
 		}
 		ident.Role, ident.CA = info.Role, token.Digest
-		m.assigned = &assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)}
+		m.assigned.Preset(&assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)})
 		ident.Number = int(resp.Msg.Node.GetNumber())
 		if ident.Number == 0 {
 			return fmt.Errorf("the manager's answer has no node number")
@@ -171,7 +171,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	}
 	a.setIdentity(ident)
 	a.setMember(m)
-	joined := api.Node(m.node(m.role()))
+	joined := api.Node(m.node())
 	joined.Message = goesOn
 	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: ident.Cluster.ID, Node: joined}), nil
 }
@@ -234,7 +234,7 @@ func (m *member) unjoin(ctx context.Context, managers []*shoalv1.NodeInfo) error
 	var errs []error
 	for _, n := range managers { // one of them leads
 		c := shoalv1connect.NewControlClient(client, "http://"+controlAddrOf(n))
-		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.ident.NodeID}))
+		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
 		if err == nil {
 			return nil
 		}

@@ -86,14 +86,14 @@ func (m *member) depart(ctx context.Context, force bool) error {
 	}
 	managers, others := 0, 0
 	for _, n := range resp.Msg.Nodes {
-		if n.Id != m.ident.NodeID {
+		if n.Id != m.self.Get().NodeID {
 			others++
 			if n.Role == spec.RoleManager {
 				managers++
 			}
 		}
 	}
-	if m.role() == spec.RoleManager && managers == 0 {
+	if m.self.Get().Role == spec.RoleManager && managers == 0 {
 		if !force {
 			if others == 0 {
 				return apierr.Precondition("this is the last node: leaving deletes the cluster with all services and networks: confirm with 'shoal leave --force'")
@@ -102,7 +102,7 @@ func (m *member) depart(ctx context.Context, force bool) error {
 		}
 		return nil
 	}
-	_, err = m.client.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.ident.NodeID}))
+	_, err = m.client.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
 	return err
 }
 

@@ -25,10 +25,10 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 	resp.ContainersOk, resp.Containers = images.Health(ctx, a.cfg.Images)
 	resp.Limits = cgroup.Supported().String()
 	if m := a.current(); m != nil {
-		resp.Cluster = m.ident.Cluster.ID
-		resp.Node = api.Node(m.node(m.role()))
+		resp.Cluster = m.self.Get().Cluster.ID
+		resp.Node = api.Node(m.node())
 		resp.Leader = m.manager.Leader()
-		level, waiting := m.assignment().Levels()
+		level, waiting := m.assigned.Get().Levels()
 		resp.ClusterLevel, resp.Waiting = int32(level), waiting
 		resp.Encryption, _ = m.encryption.Text()
 		resp.Locked = errors.As(m.manager.Fault(), &control.LockedError{})

@@ -33,7 +33,7 @@ func (a *Agent) collect(out metrics.Sink) {
 	if m == nil {
 		return
 	}
-	id := m.self()
+	id := m.self.Get()
 	out.Gauge(descNodeInfo, 1, id.Cluster.ID, id.NodeID, id.Name, id.Role, a.cfg.VIP.Name())
 	for _, collect := range m.collectors() {
 		collect(out)

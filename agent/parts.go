@@ -2,69 +2,142 @@ package agent
 
 import (
 	"context"
+	"net/netip"
 	"path/filepath"
+	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/claims"
+	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
+	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/renewal"
+	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
 
-// build creates the parts that need the node's complete identity, or gossip. It starts nothing.
-func (m *member) build() {
+// The functions of this file create the parts of a member, and give each what it needs of the others. They start
+// nothing.
+
+// buildControl creates the parts that talk to the managers, or run one. addr is where the control port listens.
+func (m *member) buildControl(addr netip.AddrPort) {
+	id := m.self.Get()
+	m.directory = directory.New(directory.Config{
+		Node: id.NodeID, Assignment: m.assigned.Get, Log: m.log,
+		SavedManagers: func() []string { return m.self.Get().Managers },
+		Manager:       func() *control.Manager { return m.manager.Current() },
+		Changed:       func() { m.reports.Wake() },
+	})
+	m.peer = peer.New(peer.Config{
+		Credentials: m.creds, Standing: m.directory.Standing, Log: m.log,
+		Own: netip.AddrPortFrom(id.Addr, uint16(id.ControlPort)), OwnAt: addr,
+	})
+	m.fwd = control.NewForwarder(control.ForwarderConfig{
+		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Log: m.log,
+		Patience: func(usual time.Duration) time.Duration { return m.assigned.Get().Patience(usual) },
+	})
+	m.byID = m.peer.NodesBy(m.directory.ControlAddr)
+	// By way of the agent's own socket, as every other client: the forwarder
+	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
+	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(m.cfg.Socket)), "http://shoal",
+		connect.WithAcceptCompression("gzip", nil, nil))
+	m.reports = report.New(report.Config{
+		Node: m.node, CPUs: m.cfg.CPUs, Labels: m.cfg.Labels, Assignment: m.assigned.Get, Managers: m.client, Log: m.log,
+	})
+	m.manager = manager.New(m.ctx, manager.Config{
+		DataDir: m.cfg.DataDir, Self: m.self.Get, Managers: m.client, Serve: m.fwd.SetManager,
+		Changed: m.reports.Wake, Log: m.log,
+		NodeName: func(id string) string { return m.assigned.Get().NodeName(id) },
+		Base: func() control.ManagerConfig {
+			node := m.node()
+			node.Role = spec.RoleManager
+			return control.ManagerConfig{
+				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
+				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
+			}
+		},
+	})
+}
+
+// buildNetwork creates the data plane, the name server, and the parts that watch them.
+func (m *member) buildNetwork(id identity.Identity) {
+	m.data = dataplane.New(dataplane.Config{
+		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
+		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy,
+		Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
+		OnPass: func(plane string, p reconcile.Pass) {
+			m.metrics.Passed(plane, p)
+			m.encryption.Observed()
+		},
+	})
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
-	m.requests = requestlog.New(requestlog.Config{
-		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance, Assignment: m.assignment, Log: m.log,
-	})
-	examiner, _ := m.cfg.Tracer.(trace.Examiner)
-	m.tasks = runner.New(runner.Config{
-		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: m.ident.DataPath(),
-		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: examiner,
-		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
-		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
-	})
-	m.taskNode = tasknode.New(tasknode.Config{
-		Self: m.self, Assignment: m.assignment, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
-		Reports: m.reports, Hear: m.hear,
-	})
 	m.kernel = &kernel.Reader{Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops}
-	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assignment}
 	m.claims = claims.New(claims.Config{
-		Cluster: m.ident.Cluster.ID, Node: m.ident.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
-		Assignment: m.assignment, Changed: m.data.Wake, Log: m.log,
+		Cluster: id.Cluster.ID, Node: id.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
+		Assignment: m.assigned.Get, Changed: m.data.Wake, Log: m.log,
 		Saved: m.files.Saved("address owners"),
 	})
 	m.paths = paths.New(paths.Config{
-		Instance: m.cfg.Instance, Self: m.self, View: m.data.View, Failed: m.data.Overlay.Failed, Announce: m.g.SetPath,
+		Instance: m.cfg.Instance, Self: m.self.Get, View: m.data.View, Failed: m.data.Overlay.Failed, Announce: m.g.SetPath,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },
 	})
 	m.encryption = encryption.New(encryption.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
-		Unheard: m.cfg.Unheard, All: m.ident.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.reports.Wake,
-		Keys: func() spec.Encryption { return m.assignment().Encryption() },
+		Unheard: m.cfg.Unheard, All: id.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.reports.Wake,
+		Keys: func() spec.Encryption { return m.assigned.Get().Encryption() },
 	})
+}
+
+// buildTasks creates the runners of tasks, and the parts that count their traffic.
+func (m *member) buildTasks(id identity.Identity) {
+	m.requests = requestlog.New(requestlog.Config{
+		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance, Assignment: m.assigned.Get, Log: m.log,
+	})
+	examiner, _ := m.cfg.Tracer.(trace.Examiner)
+	m.tasks = runner.New(runner.Config{
+		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(),
+		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: examiner,
+		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
+		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
+	})
+	m.taskNode = tasknode.New(tasknode.Config{
+		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
+		Reports: m.reports, Hear: m.hear,
+	})
+	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assigned.Get}
+}
+
+// buildStorage creates the parts that look after images and volumes.
+func (m *member) buildStorage(id identity.Identity) {
 	m.images = images.New(images.Config{
-		Node: m.ident.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
+		Node: id.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
 		Changed: m.reports.Wake, Log: m.log,
 	})
 	m.mover = mover.New(mover.Config{
-		Node: m.ident.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
+		Node: id.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
 		Users: func(ctx context.Context, name string, running bool) ([]string, error) {
 			return m.api.VolumeUsers(ctx, name, running)
 		},
@@ -74,21 +147,30 @@ func (m *member) build() {
 			return err
 		},
 	})
+}
+
+// dial returns a client for the images and volumes of another node. It asks for no compression: most layers are
+// compressed already, and a local network is faster than gzip.
+func (m *member) dial(node string) shoalv1connect.NodeClient {
+	return shoalv1connect.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
+}
+
+// buildRenewal creates the part that keeps the certificate and the role.
+func (m *member) buildRenewal() {
+	m.renewal = renewal.New(renewal.Config{
+		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self.Get, Latest: m.assigned.Latest, Managers: m.client, Manager: m.manager,
+		Announce: m.announce, Redial: m.peer.Redial, Refusal: m.fwd.Refusal, Changed: m.reports.Wake, Log: m.log,
+		SetRole: func(role string) { m.self.Update(func(id *identity.Identity) { id.Role = role }) },
+	})
+}
+
+// buildAPI creates the server of the calls that concern this node.
+func (m *member) buildAPI() {
 	m.api = nodeapi.New(m.ctx, nodeapi.Config{
-		Self: m.self, Assignment: m.assignment, Tasks: m.tasks, Runtime: m.cfg.Runtime,
+		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime,
 		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
 		Locate: m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
-	})
-	m.renewal = renewal.New(renewal.Config{
-		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self, Latest: m.latest, Managers: m.client, Manager: m.manager,
-		Announce: m.announce, Redial: m.peer.Redial, Refusal: m.fwd.Refusal, Changed: m.reports.Wake, Log: m.log,
-		SetRole: func(role string) {
-			m.mu.Lock()
-			m.ident.Role = role
-			m.mu.Unlock()
-			m.saveIdentity()
-		},
 	})
 }

@@ -29,7 +29,7 @@ func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, e
 		}
 		return nil, a.noMember()
 	}
-	if m.role() != spec.RoleManager {
+	if m.self.Get().Role != spec.RoleManager {
 		return nil, apierr.Precondition("this node is a worker and doesn't have the cluster's state: run this on a remaining manager; if there is none, run 'shoal leave' and 'shoal snapshot restore'")
 	}
 	if err := m.manager.AwaitNoLeader(ctx); err != nil {
@@ -42,7 +42,7 @@ func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, e
 	}); err != nil {
 		return nil, err
 	}
-	resp := &shoalv1.InitResponse{Cluster: m.ident.Cluster.ID, Node: api.Node(m.node(spec.RoleManager)), Index: r.Index}
+	resp := &shoalv1.InitResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node()), Index: r.Index}
 	for _, n := range r.Lost {
 		a.log.Warn("recovered the cluster without a lost manager", "lost", n.Name, "id", n.ID)
 		resp.Lost = append(resp.Lost, api.Node(n))
@@ -82,12 +82,12 @@ func (a *localAPI) restoreHere(ctx context.Context, req *shoalv1.RestoreSnapshot
 	switch {
 	case m == nil:
 		return nil, a.noMember()
-	case info.Cluster != m.ident.Cluster.ID:
-		return nil, apierr.Precondition("the snapshot is of cluster %s, and this node is in cluster %s: restore it on a node that isn't in a cluster ('shoal leave')", info.Cluster, m.ident.Cluster.ID)
-	case m.role() != spec.RoleManager:
+	case info.Cluster != m.self.Get().Cluster.ID:
+		return nil, apierr.Precondition("the snapshot is of cluster %s, and this node is in cluster %s: restore it on a node that isn't in a cluster ('shoal leave')", info.Cluster, m.self.Get().Cluster.ID)
+	case m.self.Get().Role != spec.RoleManager:
 		return nil, apierr.Precondition("this node is a worker of the cluster: restore the snapshot on a remaining manager, or on a node that is in no cluster")
 	case req.AdvertiseAddr != "":
-		return nil, apierr.Invalid("this node is already in the cluster, at %s: its address can't be changed", m.ident.Addr)
+		return nil, apierr.Invalid("this node is already in the cluster, at %s: its address can't be changed", m.self.Get().Addr)
 	case !req.Force:
 		return nil, apierr.Precondition("this node is already in the cluster: use --force to discard all changes since the snapshot of %s", info.Saved.UTC().Format(time.RFC3339))
 	}
@@ -109,7 +109,7 @@ func (a *localAPI) restoreHere(ctx context.Context, req *shoalv1.RestoreSnapshot
 
 func (a *localAPI) restored(m *member, r control.Recovered, st *state.State) *shoalv1.InitResponse {
 	tr := st.Trust()
-	resp := &shoalv1.InitResponse{Cluster: m.ident.Cluster.ID, Node: api.Node(m.node(spec.RoleManager)), Index: r.Index,
+	resp := &shoalv1.InitResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node()), Index: r.Index,
 		WorkerToken: control.Tokens(tr, spec.RoleWorker).String(), ManagerToken: control.Tokens(tr, spec.RoleManager).String(), UnlockKey: tr.Unlock}
 	for _, n := range r.Lost {
 		resp.Lost = append(resp.Lost, api.Node(n))
@@ -164,7 +164,7 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 		if err := identity.Certify(creds, root, ident, st.Index()); err != nil {
 			return err
 		}
-		m.assigned = &assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))}
+		m.assigned.Preset(&assignment.Assignment{Trust: assignment.ToTrust(control.TrustInfo(tr))})
 		if err := errors.Join(creds.Save(peer.Path(a.cfg.DataDir)), ident.Save(a.cfg.DataDir)); err != nil {
 			return err
 		}

@@ -21,21 +21,19 @@ func (m sources) Here() dataplane.Here {
 	if adopted {
 		m.taskNode.PublishAdopted() // the last task may have been adopted a moment ago
 	}
-	keys := m.assignment().Encryption()
+	id, keys := m.self.Get(), m.assigned.Get().Encryption()
 	port := m.encryption.Port(keys)
 	return dataplane.Here{
-		Underlay:   spec.Underlay{Addr: m.ident.DataPath(), VXLANPort: m.ident.Cluster.DataPathPort, EncryptionPort: port},
-		Encryption: keys, EncryptAll: m.ident.Cluster.Encrypt,
-		Agent:     dataplane.AgentPorts(m.ident.ListenAddr, m.ident.ControlPort, m.ident.GossipPort),
+		Underlay:   spec.Underlay{Addr: id.DataPath(), VXLANPort: id.Cluster.DataPathPort, EncryptionPort: port},
+		Encryption: keys, EncryptAll: id.Cluster.Encrypt,
+		Agent:     dataplane.AgentPorts(id.ListenAddr, id.ControlPort, id.GossipPort),
 		Sandboxes: sandboxes, Adopted: adopted,
 	}
 }
 
 // Assigned implements dataplane.Sources.
 func (m sources) Assigned() *dataplane.Assignment {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.assigned.Plane()
+	return m.assigned.Get().Plane()
 }
 
 // Claims implements dataplane.Sources.
