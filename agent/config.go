@@ -167,6 +167,12 @@ type Config struct {
 	Log *slog.Logger
 }
 
+// examiner returns the Tracer if it can also examine the namespaces of tasks, and else nil.
+func (c Config) examiner() trace.Examiner {
+	e, _ := c.Tracer.(trace.Examiner)
+	return e
+}
+
 // Validate reports the first thing that is wrong with what a user may set, in
 // the words of the agent's flags.
 func (c Config) Validate() error {

@@ -45,7 +45,7 @@ func (m *member) checks() []doctor.Check {
 		m.kernel.CheckPlanes,
 		m.kernel.CheckDrops,
 		m.kernel.CheckConflicts,
-		ownnet.Check(cfg.Tracer),
+		ownnet.Check(cfg.examiner()),
 		checks.Conntrack(cfg.Tracer),
 		checks.Tasks(cfg.Runtime.Faults),
 		checks.Docker(cfg.DockerFindings),

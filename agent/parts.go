@@ -34,7 +34,6 @@ import (
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // The functions of this file create the parts of a member, and give each what it needs of the others. They start
@@ -116,10 +115,9 @@ func (m *member) buildTasks(id identity.Identity) {
 	m.requests = requestlog.New(requestlog.Config{
 		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance, Assignment: m.assigned.Get, Log: m.log,
 	})
-	examiner, _ := m.cfg.Tracer.(trace.Examiner)
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(),
-		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: examiner,
+		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
 	})

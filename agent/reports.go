@@ -15,7 +15,7 @@ import (
 // reported returns the parts of the node that its reports describe.
 func (m *member) reported() report.Node {
 	listeners := &report.Listeners{Assignment: m.assigned.Get, Tasks: func() []findings.Task {
-		return m.tasks.Listeners(ownnet.CutOff(m.ctx, m.cfg.Tracer, m.data.View()))
+		return m.tasks.Listeners(ownnet.CutOff(m.ctx, m.cfg.examiner(), m.data.View()))
 	}}
 	listeners.Reader, _ = m.cfg.Tracer.(findings.Reader)
 	return report.Node{

@@ -12,11 +12,11 @@ import (
 	"github.com/shoalnet/shoal/trace"
 )
 
-// Check reports what tasks have done to the network namespaces that they own.
-func Check(tracer trace.Walker) doctor.Check {
+// Check reports what tasks have done to the network namespaces that they own. examiner may be nil.
+func Check(examiner trace.Examiner) doctor.Check {
 	return func(ctx context.Context, n *doctor.Node, r *doctor.Report) {
-		if v := n.View(); v != nil {
-			r.Add("own network", ownFindings(ctx, tracer, Places(v), v.Underlay.Addr, n.Full)...)
+		if v := n.View(); v != nil && examiner != nil {
+			r.Add("own network", ownFindings(ctx, examiner, Places(v), v.Underlay.Addr, n.Full)...)
 		}
 	}
 }
@@ -24,11 +24,7 @@ func Check(tracer trace.Walker) doctor.Check {
 // ownFindings says what tasks have done to the network namespaces that they own. client is an
 // address from which their published ports are tried. Without all, it leaves out the damage that the
 // node reports as findings of tasks.
-func ownFindings(ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr, all bool) (out []doctor.Finding) {
-	examiner, ok := tracer.(trace.Examiner)
-	if !ok {
-		return nil
-	}
+func ownFindings(ctx context.Context, examiner trace.Examiner, n trace.Node, client netip.Addr, all bool) (out []doctor.Finding) {
 	damages, err := examiner.Examine(ctx, n, client, trace.Restricted)
 	if err != nil {
 		return []doctor.Finding{doctor.Warn("can't examine the tasks that own their network: "+err.Error(), "")}
@@ -47,11 +43,10 @@ func ownFindings(ctx context.Context, tracer trace.Walker, n trace.Node, client 
 }
 
 // CutOff returns a function that finds out whether a task has made itself unreachable.
-func CutOff(ctx context.Context, tracer trace.Walker, v *spec.View) func(task string) *findings.Finding {
-	examiner, ok := tracer.(trace.Examiner)
+func CutOff(ctx context.Context, examiner trace.Examiner, v *spec.View) func(task string) *findings.Finding {
 	wires := sync.OnceValue(func() []trace.Wire { return Places(v).Wires })
 	return func(task string) *findings.Finding {
-		if !ok || v == nil {
+		if examiner == nil || v == nil {
 			return nil
 		}
 		n := trace.Node{Wires: slices.DeleteFunc(slices.Clone(wires()), func(w trace.Wire) bool { return w.Task.Task != task })}
