@@ -2,10 +2,13 @@ package checks
 
 import (
 	"context"
-	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Volumes checks that every replica has its data.
@@ -20,13 +23,15 @@ func volumeFindings(o *doctor.Cluster) []doctor.Finding {
 	if !o.Volumes.GetTracked() {
 		return nil
 	}
-	told := map[string]bool{}
+	told := map[replica]bool{}
 	for _, p := range client.ServiceProblems(o.Services, o.Tasks) {
-		told[fmt.Sprintf("replica %s.%d %s", p.Service.GetSpec().GetName(), p.Task.Slot, p.Reason)] = true
+		if strings.HasPrefix(p.Task.GetStatus().GetMessage(), spec.WaitsForData) {
+			told[replica{p.Service.GetSpec().GetName(), int(p.Task.Slot)}] = true
+		}
 	}
 	var out []doctor.Finding
 	for _, w := range o.Volumes.Warnings {
-		if !told[w.Message] {
+		if w.Kind != spec.VolumeWaits || !told[replicaOf(w)] {
 			out = append(out, doctor.Warn(w.Message, w.Hint))
 		}
 	}
@@ -34,4 +39,22 @@ func volumeFindings(o *doctor.Cluster) []doctor.Finding {
 		out = []doctor.Finding{doctor.OK("every replica has its data")}
 	}
 	return out
+}
+
+// replica is one slot of a service.
+type replica struct {
+	service string // name
+	slot    int
+}
+
+// replicaOf returns the replica that a warning is about, or the zero replica. A warning has no field for the slot,
+// but its message starts with "replica SERVICE.SLOT".
+func replicaOf(w *shoalv1.VolumeWarning) replica {
+	rest, ok := strings.CutPrefix(w.Message, "replica "+w.Service+".")
+	number, _, _ := strings.Cut(rest, " ")
+	slot, err := strconv.Atoi(number)
+	if !ok || err != nil {
+		return replica{}
+	}
+	return replica{w.Service, slot}
 }
