@@ -62,7 +62,8 @@ func (m *member) buildControl(addr netip.AddrPort) {
 	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(m.cfg.Socket)), "http://shoal",
 		connect.WithAcceptCompression("gzip", nil, nil))
 	m.reports = report.New(report.Config{
-		Node: m.node, CPUs: m.cfg.CPUs, Labels: m.cfg.Labels, Assignment: m.assigned.Get, Managers: m.client, Log: m.log,
+		Node: m.node, CPUs: m.cfg.CPUs, Labels: m.cfg.Labels, Assignment: m.assigned.Get,
+		Managers: m.client, Log: m.log,
 	})
 	m.manager = manager.New(m.ctx, manager.Config{
 		DataDir: m.cfg.DataDir, Self: m.self.Get, Managers: m.client, Serve: m.fwd.SetManager,
@@ -91,14 +92,17 @@ func (m *member) buildNetwork(id identity.Identity) {
 		},
 	})
 	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
-	m.kernel = &kernel.Reader{Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops}
+	m.kernel = &kernel.Reader{
+		Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops,
+	}
 	m.claims = claims.New(claims.Config{
 		Cluster: id.Cluster.ID, Node: id.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
 		Assignment: m.assigned.Get, Changed: m.data.Wake, Log: m.log,
 		Saved: m.files.Saved("address owners"),
 	})
 	m.paths = paths.New(paths.Config{
-		Instance: m.cfg.Instance, Self: m.self.Get, View: m.data.View, Failed: m.data.Overlay.Failed, Announce: m.g.SetPath,
+		Instance: m.cfg.Instance, Self: m.self.Get, View: m.data.View, Failed: m.data.Overlay.Failed,
+		Announce:   m.g.SetPath,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },
@@ -113,7 +117,8 @@ func (m *member) buildNetwork(id identity.Identity) {
 // buildTasks creates the runners of tasks, and the parts that count their traffic.
 func (m *member) buildTasks(id identity.Identity) {
 	m.requests = requestlog.New(requestlog.Config{
-		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance, Assignment: m.assigned.Get, Log: m.log,
+		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance,
+		Assignment: m.assigned.Get, Log: m.log,
 	})
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(),
@@ -141,7 +146,8 @@ func (m *member) buildStorage(id identity.Identity) {
 		},
 		Pull: func(ctx context.Context, c spec.Container) error {
 			s := spec.TaskSpec{Container: c, Command: []string{"true"}} // an image may have no command
-			_, err := m.cfg.Runtime.Prepare(ctx, runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}, func(string) {})
+			t := runtime.Task{Spec: s, Executor: runtime.ExecutorOf(s)}
+			_, err := m.cfg.Runtime.Prepare(ctx, t, func(string) {})
 			return err
 		},
 	})
@@ -156,7 +162,8 @@ func (m *member) dial(node string) shoalv1connect.NodeClient {
 // buildRenewal creates the part that keeps the certificate and the role.
 func (m *member) buildRenewal() {
 	m.renewal = renewal.New(renewal.Config{
-		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self.Get, Latest: m.assigned.Latest, Managers: m.client, Manager: m.manager,
+		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self.Get, Latest: m.assigned.Latest,
+		Managers: m.client, Manager: m.manager,
 		Announce: m.announce, Redial: m.peer.Redial, Refusal: m.fwd.Refusal, Changed: m.reports.Wake, Log: m.log,
 		SetRole: func(role string) { m.self.Update(func(id *identity.Identity) { id.Role = role }) },
 	})

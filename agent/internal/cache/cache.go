@@ -60,7 +60,8 @@ func Spare(dataDir string) identity.Spare {
 	if err != nil || c.Identity == nil {
 		return spare
 	}
-	if id := c.Identity; id.NodeID == c.Node && id.Cluster.ID == c.Cluster && id.Format == identity.Format && id.Name != "" {
+	id := c.Identity
+	if id.NodeID == c.Node && id.Cluster.ID == c.Cluster && id.Format == identity.Format && id.Name != "" {
 		spare.Identity = id
 	}
 	return spare

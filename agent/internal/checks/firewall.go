@@ -22,7 +22,7 @@ type Firewall struct {
 	EncryptionPort int          // the first of WireGuard's two; 0: none
 }
 
-// Check is a doctor.Check.
+// Check reports the rules that drop packets of other nodes, or close published ports.
 func (f Firewall) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	r.Add("firewall", f.firewallFindings(ctx, n)...)
 }

@@ -26,7 +26,7 @@ type Nodes struct {
 	Client func(addr func(id string) (string, error)) *http.Client
 }
 
-// Check is a doctor.Check.
+// Check asks the managers and the silent nodes for a sign of life, and reports the results.
 func (x Nodes) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	noLeader := n.Cluster().NoLeader
 	snap := x.Gossip()

@@ -30,7 +30,7 @@ func (f Form) Add(b []byte) []byte {
 	return append(b[:len(b)-len(f.bare)], f.member+hex.EncodeToString(sum[:])+f.end...)
 }
 
-// Check tells why a file is not what the sum that was read in it is of; nil: it is.
+// Check returns an error unless a file ends with sum, and that is the checksum of the rest.
 func (f Form) Check(b []byte, sum string) error {
 	body, ok := bytes.CutSuffix(b, []byte(f.member+sum+f.end))
 	if !ok {

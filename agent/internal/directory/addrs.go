@@ -10,7 +10,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// ManagerAddrs are the control addresses of managers, most likely to live first.
+// ManagerAddrs returns the control addresses of managers, most likely to live first.
 func (d *Directory) ManagerAddrs() []string {
 	var out []string
 	add := func(a string) {
@@ -64,7 +64,7 @@ func (d *Directory) ControlAddr(id string) (string, error) {
 	return "", fmt.Errorf("this node doesn't know node %s", id)
 }
 
-// Liveness is this node's opinion of the others, for the manager on it.
+// Liveness returns this node's opinion of the others, for the manager on it.
 func (d *Directory) Liveness() map[string]spec.Liveness {
 	out := map[string]spec.Liveness{}
 	g := d.g.Load()

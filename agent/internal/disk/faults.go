@@ -45,7 +45,7 @@ func (list Faults) Collect(out metrics.Sink) { out.Gauge(descDisk, float64(len(l
 // output for each of some hundred tasks is as good as nothing.
 const minRoom = 512 << 10
 
-// Room tells when the disk of a directory is full, or takes nothing.
+// Room returns an error if the disk of a directory is full or read-only.
 func Room(dir string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

@@ -121,7 +121,7 @@ func (s *Status) Report(r *shoalv1.ReportRequest) {
 	r.Encrypts, r.EncryptionKeys = true, api.EncryptionKeys(s.encryptionKeys())
 }
 
-// Text tells how encrypted networks work on this node.
+// Text describes how encrypted networks work on this node, and reports whether they do.
 func (s *Status) Text() (text string, ok bool) {
 	if err := s.cantEncrypt(); err != nil {
 		return "this node runs no tasks on encrypted networks: " + err.Error(), false

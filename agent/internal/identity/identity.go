@@ -38,7 +38,7 @@ type Identity struct {
 // Format is the version of node.json that this build reads and writes.
 const Format = 1
 
-// Listen is the address that the control and gossip ports are bound to.
+// Listen returns the address that the control and gossip ports are bound to.
 func (id *Identity) Listen() netip.Addr {
 	if id.ListenAddr.IsValid() {
 		return id.ListenAddr
@@ -46,7 +46,7 @@ func (id *Identity) Listen() netip.Addr {
 	return id.Addr
 }
 
-// DataPath is the address that VXLAN is bound to.
+// DataPath returns the address that VXLAN is bound to.
 func (id *Identity) DataPath() netip.Addr {
 	if id.DataPathAddr.IsValid() {
 		return id.DataPathAddr
@@ -54,7 +54,7 @@ func (id *Identity) DataPath() netip.Addr {
 	return id.Addr
 }
 
-// Reached is where other nodes send VXLAN packets to, if not to Addr.
+// Reached returns where other nodes send VXLAN packets to, if not to Addr.
 func (id *Identity) Reached() netip.Addr {
 	if id.NATed {
 		return netip.Addr{}

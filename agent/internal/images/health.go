@@ -9,7 +9,7 @@ import (
 	"github.com/shoalnet/shoal/runtime"
 )
 
-// NoContainers is said by an agent that was told to run none.
+// NoContainers is the message of an agent that was started without containers.
 const NoContainers = "this agent was started without containers (--containerd '')"
 
 // Health reports whether tasks from images can run here, and says by what, or why not. store may be nil.

@@ -19,7 +19,7 @@ const (
 	errAddrNotAvail = unix.EADDRNOTAVAIL
 )
 
-// CheckUDP tells whether a UDP port can be had. One that no process holds
+// CheckUDP returns an error if a UDP port is taken. One that no process holds
 // is the kernel's own, a VXLAN device's, which can be shared.
 func CheckUDP(what string, addr netip.AddrPort, flag string) error {
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(addr))

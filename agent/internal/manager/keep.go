@@ -89,7 +89,7 @@ func (h *Host) beginAnew() error {
 	return control.Admission{Term: resp.Msg.Term, Leader: resp.Msg.Leader, Index: resp.Msg.Index}.Begin(h.cfg.DataDir, h.cfg.Self().NodeID)
 }
 
-// Resume is Keep for a node that was a manager before its agent started.
+// Resume calls Keep for a node that was a manager before its agent started.
 func (h *Host) Resume() {
 	h.mu.Lock()
 	h.voted = true

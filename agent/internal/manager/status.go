@@ -9,7 +9,7 @@ import (
 	"github.com/shoalnet/shoal/control"
 )
 
-// Leader is the ID of the managers' leader as far as this node knows.
+// Leader returns the ID of the managers' leader as far as this node knows.
 func (h *Host) Leader() string {
 	h.mu.Lock()
 	mgr := h.manager
@@ -21,7 +21,7 @@ func (h *Host) Leader() string {
 	return id
 }
 
-// Fault is why this node does not work as the manager that it is; nil when it
+// Fault returns why this node does not work as the manager that it is; nil when it
 // does, or is none.
 func (h *Host) Fault() error {
 	h.mu.Lock()

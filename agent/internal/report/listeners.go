@@ -17,7 +17,7 @@ type Listeners struct {
 	watch findings.Watch
 }
 
-// Report is one of Node.Parts.
+// Report adds the findings to a report.
 func (l *Listeners) Report(req *shoalv1.ReportRequest) {
 	if a := l.Assignment(); l.Reader != nil && a.Known() {
 		assigned := findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}

@@ -100,7 +100,7 @@ func (m *Tasks) adopt(ctx context.Context, known []spec.Task) error {
 	return nil
 }
 
-// HasAdopted tells that every task of an earlier agent has a runner.
+// HasAdopted reports whether every task of an earlier agent has a runner.
 func (m *Tasks) HasAdopted() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

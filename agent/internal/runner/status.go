@@ -27,7 +27,7 @@ func (m *Tasks) Sandboxes() (out []spec.Sandbox, whole bool) {
 	return out, m.isWhole()
 }
 
-// Whole tells that every task of an earlier agent has said what it is: to
+// Whole reports whether every task of an earlier agent has said what it is: to
 // announce some of them would withdraw the others.
 func (m *Tasks) Whole() bool {
 	m.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
-// NodeMemory is the memory of this machine, in bytes: sysinfo(2).
+// NodeMemory returns the memory of this machine, in bytes: sysinfo(2).
 var NodeMemory = sync.OnceValue(func() uint64 {
 	var si unix.Sysinfo_t
 	if unix.Sysinfo(&si) != nil {
