@@ -2,7 +2,10 @@
 // holds the tree against it; the arrows are drawn in docs/ARCHITECTURE.md.
 package deptest
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Module is the path that every package of Shoal begins with.
 const Module = "github.com/shoalnet/shoal"
@@ -14,6 +17,7 @@ const Module = "github.com/shoalnet/shoal"
 type Rule struct {
 	From, To string
 	Except   []string
+	Allow    []string // imports that To matches, and that are allowed all the same
 	Why      string
 }
 
@@ -51,6 +55,12 @@ var Rules = []Rule{
 	{From: "./agent/...", To: "./requests/kernel", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},
 
+	// The agent's parts: package agent introduces them to each other.
+	{From: "./agent/internal/...", To: "./agent", Why: "a part declares what it needs, and never sees the whole agent"},
+	agentPart("...", []string{"./agent/internal/nodeapi", "./agent/internal/tasknode"}),
+	agentPart("nodeapi", nil, "runner", "images", "kernel", "mover"),
+	agentPart("tasknode", nil, "runner"),
+
 	// Siblings: the agent introduces them to each other.
 	sibling("./overlay/...", "./vip/..."), sibling("./overlay/...", "./ingress/..."), sibling("./overlay/...", "./dns/..."),
 	sibling("./vip/...", "./overlay/..."), sibling("./vip/...", "./ingress/..."), sibling("./vip/...", "./dns/..."),
@@ -85,6 +95,22 @@ var Rules = []Rule{
 // kernel are the packages that speak netlink.
 var kernel = []string{"./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel"}
 
+// agentShared are the packages below agent/internal that every part may import.
+var agentShared = []string{
+	"apierr", "assignment", "checksum", "disk", "doctor", "identity", "listen", "metrics", "ownnet", "usage", "wake",
+}
+
+// agentPart keeps a part of the agent from importing other parts than the shared ones and those named.
+func agentPart(part string, except []string, also ...string) Rule {
+	const dir = "./agent/internal/"
+	r := Rule{From: dir + part, To: dir + "...", Except: except,
+		Why: "a part of the agent declares what it needs in its Config, and agent/parts.go connects it"}
+	for _, name := range slices.Concat(agentShared, also) {
+		r.Allow = append(r.Allow, dir+name)
+	}
+	return r
+}
+
 func sibling(from, to string) Rule {
 	return Rule{From: from, To: to, Why: "siblings never import each other; the agent introduces them"}
 }
@@ -101,6 +127,9 @@ func Broken(from, to string) []Rule {
 		excepted := false
 		for _, e := range r.Except {
 			excepted = excepted || match(e, from)
+		}
+		for _, a := range r.Allow {
+			excepted = excepted || match(a, to)
 		}
 		if !excepted {
 			out = append(out, r)

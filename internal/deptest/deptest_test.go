@@ -52,6 +52,11 @@ func TestBroken(t *testing.T) {
 		{"control/state", "control", true},
 		{"control", "control/state", false},
 		{"overlayer", "vip", false},
+		{"agent/internal/paths", "agent", true},
+		{"agent/internal/paths", "agent/internal/runner", true},
+		{"agent/internal/paths", "agent/internal/doctor", false},
+		{"agent/internal/nodeapi", "agent/internal/runner", false},
+		{"agent/internal/nodeapi", "agent/internal/manager", true},
 	} {
 		if got := len(Broken(Module+"/"+c.from, Module+"/"+c.to)) > 0; got != c.broken {
 			t.Errorf("Broken(%s, %s) = %v, want %v", c.from, c.to, got, c.broken)
