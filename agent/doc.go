@@ -1,25 +1,28 @@
-// Package agent is the process that runs on every node: it joins what the
+// Package agent is the process that runs on every node. It joins what the
 // managers want (control), what the nodes say of themselves (gossip) and what
-// runs here (runtime) into one [spec.View], and hands that View to the
-// reconcilers of overlay, vip and ingress and to the name server.
+// runs here (runtime) into one [spec.View]. Package dataplane composes that View
+// and has its planes apply it.
 //
-//	assignment stream ─┐
-//	gossip snapshot ───┼─► composer ─► View ─► overlay loop ─► kernel
-//	task runners ──────┘      │              ├► vip loop ────► kernel
-//	     ▲                    │              ├► ingress loop ► kernel
-//	     │                    │              └► dns zone
-//	     └── wired, drained ◄─┴── passes of the loops ──► gossip.Applied
+//	assignment stream ─┐                      ┌► overlay ──┐
+//	gossip snapshot ───┼─► dataplane ─► View ─┼► vip ──────┤
+//	task runners ──────┘       │              ├► ingress ──┼► kernel
+//	     ▲                     │              ├► policy ───┤
+//	     │                     │              ├► fastpath ─┤
+//	     │                     │              ├► sockets ──┘
+//	     │                     │              └► dns zone
+//	     └─── wired, drained ◄─┴── passes of the planes ──► gossip.Applied
 //
 // Who owns what:
 //
 //   - [Agent] owns the unix socket, the data directory's lock and at most one
-//     member; it serves init, join and leave.
-//   - a member is the node's life in one cluster: gossip, the control listener,
-//     the Manager where the node is one, the loops, the runners. Ending it ends
-//     all of its goroutines and leaves tasks and kernel state as they are,
-//     which is what a restart of the agent wants; leaving also removes both.
-//   - one runner per task moves it through its states and alone decides what
-//     this node says of it in gossip and to the managers.
+//     member. It serves init, join and leave.
+//   - A member is the node's life in one cluster. It creates the parts, connects
+//     them, and starts and stops them. Stopping it ends all of its goroutines and
+//     leaves tasks and kernel state as they are, which is what a restart of the
+//     agent wants. Leaving also removes both.
+//   - Each part is a package below internal, with its own state and lock. None
+//     sees the member, the Agent or the whole [Config]. docs/ARCHITECTURE.md lists
+//     them, and CONTRIBUTING.md says how to add one.
 //
 // The agent imports interfaces and pure packages only. What touches the kernel
 // is chosen in cmd/shoal and passed in with [Config].

@@ -90,7 +90,7 @@
 //
 // Not checked here is whether the managers gave a task and its address to the node
 // that says it has them: no node is told of the tasks of all others. Who uses the
-// endpoints asks the managers (agent/claims.go).
+// endpoints asks the managers (agent/internal/claims).
 //
 // # Locks
 //
