@@ -13,8 +13,8 @@ var dnsSettings = []setting{
 	},
 	list{
 		name: "dns", on: tasks, commas: true, help: "set a custom DNS server (default: the node's; repeatable)",
-		add:   variant{help: "add or update a custom DNS server"},
-		rm:    variant{help: "remove a custom DNS server"},
+		add:   variant{help: "add or update a custom DNS server", noCommas: true},
+		rm:    variant{help: "remove a custom DNS server", noCommas: true},
 		field: func(d *draft) *[]string { return &d.Spec.Task.Dns },
 	},
 	list{
