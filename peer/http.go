@@ -87,6 +87,9 @@ func protocols() *http.Protocols {
 // that gets it from its own socket passes it on when it is another.
 const NodeHeader = "Shoal-Node"
 
+// ExitHeader holds, in an error of Exec, the exit status of a command that could not be started.
+const ExitHeader = "Shoal-Exit-Status"
+
 // UnknownHeader, of an error, says that it is not known whether the change was made.
 const UnknownHeader = "Shoal-Unknown-Outcome"
 

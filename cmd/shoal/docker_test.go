@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/dockerhints"
 )
 
 // have finds the command that words name: how many of them it took.
@@ -33,14 +36,14 @@ func have(root *cobra.Command, words []string) (n int) {
 // instead is there, with its flags.
 func TestDockerWords(t *testing.T) {
 	var out bytes.Buffer
-	root := (&cli{out: &out, err: &out}).root()
+	root := rootCmd(&cli.Env{Out: &out, Err: &out})
 	quoted := regexp.MustCompile(`'([^']*)'`)
-	for _, d := range dockerWords {
-		words := strings.Fields(d.docker)
+	for _, d := range dockerhints.Commands {
+		words := strings.Fields(d.Docker)
 		if have(root, words) == len(words) {
-			t.Errorf("%q is a command of Shoal's by now: its line can go", d.docker)
+			t.Errorf("%q is a command of Shoal's by now: its line can go", d.Docker)
 		}
-		for _, q := range quoted.FindAllStringSubmatch(d.instead, -1) {
+		for _, q := range quoted.FindAllStringSubmatch(d.Instead, -1) {
 			_, line, ok := strings.Cut(" "+q[1], " shoal ")
 			if !ok {
 				continue
@@ -48,12 +51,12 @@ func TestDockerWords(t *testing.T) {
 			words := strings.Fields(line)
 			cmd, rest, err := root.Find(words)
 			if err != nil || cmd == root || cmd.HasSubCommands() && len(rest) > 0 {
-				t.Errorf("%s: %q is no command: %v", d.docker, q[1], err)
+				t.Errorf("%s: %q is no command: %v", d.Docker, q[1], err)
 				continue
 			}
 			for _, w := range rest {
 				if name, long := strings.CutPrefix(w, "--"); long && cmd.Flags().Lookup(name) == nil {
-					t.Errorf("%s: %q has no flag %s", d.docker, q[1], w)
+					t.Errorf("%s: %q has no flag %s", d.Docker, q[1], w)
 				}
 			}
 		}
@@ -114,15 +117,15 @@ func TestDockerFlags(t *testing.T) {
 		file, command string
 		tables        []map[string]string
 	}{
-		{"docker-run.txt", "run", []map[string]string{dockerTaskFlags, dockerRunFlags}},
-		{"docker-service-create.txt", "svc create", []map[string]string{dockerTaskFlags, dockerServiceFlags}},
-		{"docker-service-update.txt", "svc update", []map[string]string{dockerTaskFlags, dockerServiceFlags}},
+		{"docker-run.txt", "run", []map[string]string{dockerhints.TaskFlags, dockerhints.RunFlags}},
+		{"docker-service-create.txt", "svc create", []map[string]string{dockerhints.TaskFlags, dockerhints.ServiceFlags}},
+		{"docker-service-update.txt", "svc update", []map[string]string{dockerhints.TaskFlags, dockerhints.ServiceFlags}},
 	} {
 		b, err := os.ReadFile("testdata/" + k.file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		root := (&cli{out: &out, err: &out}).root()
+		root := rootCmd(&cli.Env{Out: &out, Err: &out})
 		cmd, _, err := root.Find(strings.Fields(k.command))
 		if err != nil {
 			t.Fatal(err)

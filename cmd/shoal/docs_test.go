@@ -37,7 +37,7 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("found %d pages, want all of docs/", len(pages))
 	}
 	d := docs{pages: pages, flags: map[string]bool{}}
-	d.collect((&cli{}).root())
+	d.collect(commandTree(nil, nil, nil))
 	makefile, err := os.ReadFile(repo + "Makefile")
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func shellWords(line string) []string {
 // try parses a command of shoal without running it. An argument "…" stands for more.
 func try(args []string) error {
 	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "…" })
-	root := (&cli{}).root()
+	root := commandTree(nil, nil, nil)
 	if len(args) == 0 {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 )
 
 // examples of commands that need no more than a line or two. Others have theirs
@@ -52,7 +52,7 @@ var examples = map[string]string{
 // finish gives each command an example, and a help that fits a terminal.
 func finish(root *cobra.Command) {
 	cobra.AddTemplateFunc("wrapped", func(f *pflag.FlagSet) string {
-		return strings.TrimRight(f.FlagUsagesWrapped(standardWidth), " \n")
+		return strings.TrimRight(f.FlagUsagesWrapped(cli.StandardWidth), " \n")
 	})
 	root.SetUsageTemplate(strings.NewReplacer(
 		".LocalFlags.FlagUsages | trimTrailingWhitespaces", "wrapped .LocalFlags",
@@ -69,18 +69,4 @@ func finish(root *cobra.Command) {
 		}
 	}
 	walk(root)
-}
-
-// labNodes completes the names of a lab's nodes.
-func labNodes(name *string) cobra.CompletionFunc {
-	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveDefault
-		}
-		l, err := lab.Open(*name)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return each1(l.Nodes(), func(n lab.Node) string { return n.Name }), cobra.ShellCompDirectiveNoFileComp
-	}
 }

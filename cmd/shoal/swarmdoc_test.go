@@ -23,7 +23,7 @@ func TestFromSwarm(t *testing.T) {
 			}
 			words = append(words, w)
 		}
-		root := (&cli{}).root()
+		root := commandTree(nil, nil, nil)
 		cmd, rest, err := root.Find(words)
 		if err != nil || cmd == root || cmd.HasSubCommands() && len(rest) > 0 || strings.Join(append(strings.Fields(cmd.CommandPath())[1:], rest...), " ") != strings.Join(words, " ") {
 			t.Errorf("`shoal %s` is no command", m[1])

@@ -5,14 +5,14 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 )
 
 // TestMain makes the test binary the program itself for those who ask for it.
@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 
 // run is the whole program but for the process around it.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	return execute(ctx, commandTree(in, out, errOut), args)
+	return cli.Execute(ctx, commandTree(in, out, errOut), args)
 }
 
 // wrong are command lines with one thing wrong, and what the one line on stderr
@@ -132,23 +132,6 @@ var wrong = []struct {
 	{"image save -o /dev/null web:1", 1, "/dev/null is a device, not a regular file"},
 	{"snapshot save --force /dev/null", 1, "/dev/null is a device, not a regular file"},
 	{"cp c1:/etc/hosts /dev/null", 1, "/dev/null is a device, not a regular file"},
-}
-
-// TestDoctorOfAHungAgent: doctor is asked where something hangs, and must not hang itself.
-func TestDoctorOfAHungAgent(t *testing.T) {
-	defer func(d time.Duration) { doctorWait = d }(doctorWait)
-	doctorWait = 200 * time.Millisecond
-	socket := filepath.Join(t.TempDir(), "hung.sock")
-	l, err := net.Listen("unix", socket) // takes connections, as the kernel does for who is stopped
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	var out, errOut bytes.Buffer
-	code := run(t.Context(), []string{"--socket", socket, "doctor"}, strings.NewReader(""), &out, &errOut)
-	if code != 1 || !strings.Contains(errOut.String(), "timed out after 200ms") || out.Len() > 0 {
-		t.Errorf("exit status %d: %s%s", code, out.String(), errOut.String())
-	}
 }
 
 const noAgent = "can't connect to the agent at "

@@ -23,7 +23,8 @@ type Rule struct {
 
 // Rules are all there are.
 var Rules = []Rule{
-	{From: "...", To: "./cmd/...", Why: "commands are for people; what two of them need goes into a package"},
+	{From: "...", To: "./cmd/...", Except: []string{"./cmd/shoal/..."},
+		Why: "commands are for people; what two of them need goes into a package"},
 	{From: "...", To: "./integration", Why: "it holds tests only"},
 	{From: "./spec", To: "./...", Why: "plain values: everything imports spec, spec nothing of ours"},
 	{From: "./internal/chaos/history", To: "./...", Why: "the checker shares no code with what it checks"},
@@ -31,12 +32,12 @@ var Rules = []Rule{
 	{From: "./reconcile/...", To: "./...", Except: []string{"./reconcile/..."}, Why: "the loop knows no plane"},
 	{From: "./runtime", To: "./runtime/...", Why: "the interface does not know its implementations"},
 	{From: "./control/state", To: "./control", Why: "the state machine is pure: raft calls it, it does not call raft"},
-	{From: "...", To: "./agent", Except: []string{"./cmd/shoal/...", "./agent/...", "./internal/fleet"}, Why: "the agent joins the others; none of them knows it"},
+	{From: "...", To: "./agent", Except: []string{"./cmd/shoal", "./cmd/shoal/internal/linux/agentcmd", "./agent/...", "./internal/fleet"}, Why: "the agent joins the others; none of them knows it"},
 	{From: "./docker/...", To: "./control/...", Why: "who comes by Docker's API is a user like any other: package client asks the managers"},
 	{From: "./stack/...", To: "./control/...", Why: "who deploys a stack is a user like any other: package client asks the managers"},
 	{From: "./ui", To: "./control/...", Why: "who looks at the page is a user like any other: package client asks the managers"},
 	{From: "./client", To: "./docker/...", Why: "client is for Shoal's own API; what speaks Docker's uses it"},
-	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./cmd/shoal/..."}, Why: "the data plane joins its planes; none of them knows it"},
+	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./cmd/shoal/internal/linux/agentcmd"}, Why: "the data plane joins its planes; none of them knows it"},
 	{From: "./dataplane", To: "./control/...", Why: "the agent hands over what the managers said"},
 	{From: "./dataplane", To: "./internal/nl", Why: "the data plane works on a laptop: the kernel is behind interfaces"},
 	{From: "./dataplane", To: "./overlay/vxlan", Why: "only cmd/shoal picks implementations"},

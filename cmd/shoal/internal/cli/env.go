@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"context"
+	"io"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/client"
+)
+
+// DefaultSocket is where the agent listens unless it is told otherwise.
+const DefaultSocket = "/run/shoal/shoal.sock"
+
+// Env holds what all commands share: their input and output, the global flags, and the agent's client.
+type Env struct {
+	In       io.Reader
+	Out, Err io.Writer
+	Socket   string
+	Output   string // "", json, wide
+	Version  string // of this program
+
+	client *client.Client
+}
+
+// API returns the client of the agent at Socket.
+func (c *Env) API() *client.Client {
+	if c.client == nil {
+		c.client = client.New(c.Socket)
+	}
+	return c.client
+}
+
+// Control returns the client of the managers' API.
+func (c *Env) Control() shoalv1connect.ControlClient { return c.API().Control }
+
+// Node returns the client of the API for tasks, images and volumes on a node.
+func (c *Env) Node() shoalv1connect.NodeClient { return c.API().Node }
+
+// Local returns the client of the agent's own API.
+func (c *Env) Local() shoalv1connect.LocalClient { return c.API().Local }
+
+// Nodes returns the named nodes, or all of them, and their names by ID.
+func (c *Env) Nodes(ctx context.Context, refs ...string) ([]*shoalv1.NodeInfo, client.Names, error) {
+	return c.API().Nodes(ctx, refs...)
+}
+
+// Networks returns the named networks, or all of them, and their names by ID.
+func (c *Env) Networks(ctx context.Context, refs ...string) ([]*shoalv1.Network, client.Names, error) {
+	return c.API().Networks(ctx, refs...)
+}
+
+// Services returns the named services, or all of them.
+func (c *Env) Services(ctx context.Context, refs ...string) ([]*shoalv1.Service, error) {
+	return c.API().Services(ctx, refs...)
+}
+
+// Tasks returns the tasks that req selects.
+func (c *Env) Tasks(ctx context.Context, req *shoalv1.ListTasksRequest) ([]*shoalv1.Task, error) {
+	return c.API().Tasks(ctx, req)
+}
+
+// Task finds a task by name or ID.
+func (c *Env) Task(ctx context.Context, ref string) (*shoalv1.Task, error) {
+	return c.API().Task(ctx, ref)
+}
+
+// RunningTask finds a task as [client.Client.RunningTask] does.
+func (c *Env) RunningTask(ctx context.Context, ref string) (*shoalv1.Task, error) {
+	return c.API().RunningTask(ctx, ref)
+}
+
+// Self returns the ID of the node whose agent answers, or "" while it is in no cluster.
+func (c *Env) Self(ctx context.Context) (string, error) {
+	info, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	if err != nil {
+		return "", err
+	}
+	return info.Msg.Node.GetId(), nil
+}

@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/cmd/shoal/internal/dockerhints"
+)
+
+// Execute runs a command line, reports its error, and returns the exit status.
+func Execute(ctx context.Context, root *cobra.Command, args []string) int {
+	root.SetArgs(args)
+	errOut := root.ErrOrStderr()
+	err := unknownCommand(root, args)
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
+	if err == nil {
+		return 0
+	}
+	var ee *ExitError
+	if errors.As(err, &ee) {
+		if ee.Err != nil {
+			WriteError(errOut, ee.Err)
+		}
+		return ee.Code
+	}
+	WriteError(errOut, err)
+	return 1
+}
+
+// goErrorRE is what Go's own parsers say around the reason.
+var goErrorRE = regexp.MustCompile(`: (strconv\.\w+: parsing ".*": |time: )`)
+
+// FlagError returns the error of a flag as a usage error. It says what there is instead of a flag of Docker, and
+// leaves out the names of Go's parsers.
+func FlagError(cmd *cobra.Command, err error) error {
+	if instead := dockerhints.ForFlag(cmd, err); instead != "" {
+		err = fmt.Errorf("%w: %s", err, instead)
+	}
+	if clean := goErrorRE.ReplaceAllString(err.Error(), ": "); clean != err.Error() {
+		err = errors.New(clean)
+	}
+	return UsageError(cmd, err)
+}

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// ForEach does something to every argument, as Docker does. It prints the arguments that work, and returns the errors
+// of the others.
+func (c *Env) ForEach(args []string, do func(string) error) error {
+	// Some at a time: what one call waits for (the managers' disks, mostly) the
+	// others wait for as well. What is said keeps the order of the arguments.
+	results := make([]chan error, len(args))
+	for i := range args {
+		results[i] = make(chan error, 1)
+	}
+	c.API() // made once, before it is shared
+	var next atomic.Int64
+	for range min(len(args), callsAtOnce) {
+		go func() {
+			for {
+				i := int(next.Add(1)) - 1
+				if i >= len(args) {
+					return
+				}
+				results[i] <- do(args[i])
+			}
+		}()
+	}
+	var errs []error
+	for i, a := range args {
+		if err := <-results[i]; err != nil {
+			errs = append(errs, errors.New(client.Message(err)))
+			continue
+		}
+		fmt.Fprintln(c.Out, a)
+	}
+	return errors.Join(errs...)
+}
+
+// callsAtOnce is how many calls of one command are under way together.
+const callsAtOnce = 16
+
+// AskReady asks every ready node, for 5 s each at most, and passes on each answer or error with the node's name. It
+// fails if the nodes can't be listed, or if ctx ends.
+func AskReady[Q, A any](ctx context.Context, c *Env, msg *Q, ask func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), took func(node string, answer *A, err error)) error {
+	nodes, _, err := c.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if n.Status != spec.NodeReady {
+			continue
+		}
+		req := client.ForNode(msg, n.Id)
+		nctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		resp, err := ask(nctx, req)
+		cancel()
+		switch {
+		case err == nil:
+			took(n.Name, resp.Msg, nil)
+		case ctx.Err() != nil:
+			return err
+		default:
+			took(n.Name, nil, err)
+		}
+	}
+	return nil
+}

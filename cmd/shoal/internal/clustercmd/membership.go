@@ -1,0 +1,158 @@
+package clustercmd
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/defaults"
+)
+
+func initCmd(c *cli.Env, ownAddr func(netip.Addr) bool) *cobra.Command {
+	req := &shoalv1.InitRequest{}
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Create a cluster, with this node as its first manager",
+		Long: `Init creates a cluster with this node as its first manager, and prints the command that
+joins other nodes.
+
+With --force-new-cluster it recovers this manager's cluster after most managers were lost
+for good. Services, networks, workers and join tokens stay, and tasks continue. The other
+managers are rejected and listed as down until 'shoal node rm' removes them. If one comes
+back it leaves the cluster, and can join again. The last changes that only the lost managers
+had may be missing. The old Raft log is kept in raft.lost in the data directory.`,
+		Example: `  shoal init
+  shoal init --force-new-cluster     # on the remaining manager
+  shoal init --advertise-addr 192.0.2.1
+  shoal init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16 --default-addr-pool-mask-length 26`,
+		Args: cli.Exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if req.ForceNewCluster {
+				for _, f := range []string{"advertise-addr", "listen-addr", "data-path-addr", "autolock", "encrypt", "default-addr-pool", "default-addr-pool-mask-length", "data-path-port"} {
+					if cmd.Flags().Changed(f) {
+						return cli.UsageError(cmd, fmt.Errorf("--%s can't be used with --force-new-cluster, which keeps the cluster's settings: %s", f, cmd.UseLine()))
+					}
+				}
+			}
+			resp, err := c.Local().Init(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			n := resp.Msg.Node
+			if req.ForceNewCluster {
+				PrintRecovered(c, resp.Msg)
+				return nil
+			}
+			fmt.Fprintf(c.Out, "Created cluster %s, with this node (%s) as its manager.\n\nTo add a worker, start its agent and run on it:\n\n    %s\n\nTo add a manager, run 'shoal token show manager' here and follow the instructions.\nA cluster with three managers tolerates the loss of one.\n",
+				resp.Msg.Cluster, n.Name, joinCommand(resp.Msg.WorkerToken, n))
+			if addr, err := netip.ParseAddr(n.Addr); err == nil && !ownAddr(addr) {
+				fmt.Fprintf(c.Err, "warning: no interface of this machine has the address %s: other nodes reach this one only if a NAT forwards it here\n", n.Addr)
+			}
+			if k := resp.Msg.UnlockKey; k != "" {
+				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted. After a restart of its agent, a manager needs this\nkey ('shoal unlock'). Don't store it on the managers' disks:\n\n    %s\n", k)
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&req.ForceNewCluster, "force-new-cluster", false, "recover the cluster with this node as its only manager, after the others were permanently lost")
+	f.BoolVar(&req.Autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
+	f.BoolVar(&req.Encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes, which then need WireGuard to run tasks on them")
+	f.StringVar(&req.AdvertiseAddr, "advertise-addr", "", "address or interface that other nodes use to reach this one (default: the source address of the default route)")
+	bindFlags(f, &req.ListenAddr, &req.DataPathAddr)
+	f.StringSliceVar(&req.AddressPools, "default-addr-pool", nil, "address pool for the networks' subnets, in CIDR format (default "+defaults.Pool+"; repeatable)")
+	f.Int32Var(&req.SubnetSize, "default-addr-pool-mask-length", defaults.SubnetSize, "prefix length of the subnets from the default address pool")
+	f.Int32Var(&req.DataPathPort, "data-path-port", defaults.DataPathPort, "UDP port for VXLAN, the same on every node")
+	return cmd
+}
+
+// PrintRecovered prints the result of recovering a cluster.
+func PrintRecovered(c *cli.Env, m *shoalv1.InitResponse) {
+	fmt.Fprintf(c.Out, "Recovered cluster %s at Raft log index %[3]d, with this node (%[2]s) as its only manager.\n", m.Cluster, m.Node.GetName(), m.Index)
+	if len(m.Lost) > 0 {
+		var names []string
+		for _, n := range m.Lost {
+			names = append(names, n.Name)
+		}
+		fmt.Fprintf(c.Out, "These managers were removed from Raft, and are rejected if they come back: %s.\nRemove them with 'shoal node rm'. 'shoal token show manager' prints the command that adds\na manager. A cluster with three managers tolerates the loss of one.\n", strings.Join(names, ", "))
+	}
+}
+
+// bindFlags are for the addresses that a node has itself, of init and join.
+func bindFlags(f *pflag.FlagSet, listen, dataPath *string) {
+	f.StringVar(listen, "listen-addr", "", "address or interface to listen on, if other nodes reach this one through NAT (default: the source address of the default route)")
+	f.StringVar(dataPath, "data-path-addr", "", "address or interface for the VXLAN traffic between nodes (default: the address that the agent listens on)")
+}
+
+func hostPort(n *shoalv1.NodeInfo) string {
+	host := n.Addr
+	if strings.Contains(host, ":") {
+		host = "[" + host + "]"
+	}
+	if n.ControlPort == defaults.ControlPort {
+		return strings.Trim(host, "[]")
+	}
+	return fmt.Sprintf("%s:%d", host, n.ControlPort)
+}
+
+func joinCmd(c *cli.Env) *cobra.Command {
+	req := &shoalv1.JoinRequest{}
+	cmd := &cobra.Command{
+		Use:   "join --token TOKEN HOST[:PORT]",
+		Short: "Join this node to a cluster",
+		Long: `Join adds this node to the cluster of the manager at HOST. The token decides whether the
+node becomes a worker or a manager. 'shoal token show worker' (or manager) on a manager
+prints the whole command. The token also identifies the cluster's CA, and is sent only to
+nodes with a certificate of that CA.`,
+		Example: `  shoal join --token SHOAL-1-… 192.0.2.1
+  shoal join --token SHOAL-1-… --advertise-addr 192.0.2.2 192.0.2.1:2377`,
+		Args: cli.Exactly(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.Remote = args[0]
+			done := c.Progress("Joining the cluster")
+			resp, err := c.Local().Join(cmd.Context(), connect.NewRequest(req))
+			done()
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(c.Out, "This node (%s) joined cluster %s as a %s.\n", resp.Msg.Node.Name, resp.Msg.Cluster, resp.Msg.Node.Role)
+			if note := resp.Msg.Node.Message; note != "" {
+				fmt.Fprintf(c.Out, "As a manager, %s.\n", note)
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&req.AdvertiseAddr, "advertise-addr", "", "address or interface that other nodes use to reach this one (default: the source address of the default route)")
+	bindFlags(cmd.Flags(), &req.ListenAddr, &req.DataPathAddr)
+	cmd.Flags().StringVar(&req.Token, "token", "", "join token, which 'shoal token show' prints on a manager")
+	cmd.Flags().StringVar(&req.Role, "role", "", "fail unless the token is for this role: manager or worker (default: accept both)")
+	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{"manager", "worker"}, cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+func leaveCmd(c *cli.Env) *cobra.Command {
+	req := &shoalv1.LeaveRequest{}
+	cmd := &cobra.Command{
+		Use:   "leave",
+		Short: "Leave the cluster, and remove its tasks and networks here",
+		Args:  cli.Exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			done := c.Progress("Leaving: draining and stopping this node's tasks")
+			_, err := c.Local().Leave(cmd.Context(), connect.NewRequest(req))
+			done()
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(c.Out, "This node left the cluster.")
+			return nil
+		},
+	}
+	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "leave even if this is the last manager, or no manager responds")
+	return cmd
+}

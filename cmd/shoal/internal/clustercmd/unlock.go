@@ -1,0 +1,66 @@
+package clustercmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+)
+
+func unlockCmd(c *cli.Env) *cobra.Command {
+	return &cobra.Command{Use: "unlock", Short: "Unlock a manager after a restart", Args: cli.Exactly(0),
+		Long: `Unlock reads the unlock key from the terminal or standard input, so that this manager can
+decrypt its state. Until then the node's tasks, networks and DNS work, but it doesn't act
+as a manager.`,
+		Example: "  shoal unlock\n  shoal unlock < key",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var key []byte
+			var err error
+			if f, ok := c.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+				fmt.Fprint(c.Err, "Unlock key: ")
+				key, err = term.ReadPassword(int(f.Fd()))
+				fmt.Fprintln(c.Err)
+			} else {
+				key, err = io.ReadAll(io.LimitReader(c.In, 1024))
+			}
+			if err != nil {
+				return fmt.Errorf("read the unlock key: %w", err)
+			}
+			_, err = c.Local().Unlock(cmd.Context(), connect.NewRequest(&shoalv1.UnlockRequest{Key: string(key)}))
+			return err
+		}}
+}
+
+func unlockKeyCmd(c *cli.Env) *cobra.Command {
+	var rotate, quiet bool
+	cmd := &cobra.Command{Use: "unlock-key", Short: "Show or rotate the unlock key", Args: cli.Exactly(0),
+		Long: `Unlock-key shows the key that managers need after a restart, if the cluster was created with
+'shoal init --autolock'. A manager that is down during a rotation needs the old key for its
+next start, and the new one afterwards.`,
+		Example: "  shoal unlock-key\n  shoal unlock-key --rotate",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			resp, err := c.Control().UnlockKey(cmd.Context(), connect.NewRequest(&shoalv1.UnlockKeyRequest{Rotate: rotate}))
+			if err != nil {
+				return err
+			}
+			if resp.Msg.Key == "" {
+				return errors.New("this cluster has no unlock key: autolock can only be enabled when the cluster is created, with 'shoal init --autolock'")
+			}
+			if quiet {
+				fmt.Fprintln(c.Out, resp.Msg.Key)
+				return nil
+			}
+			fmt.Fprintf(c.Out, "After a restart of its agent, a manager needs this key ('shoal unlock'). Don't store it on\nthe managers' disks:\n\n    %s\n", resp.Msg.Key)
+			return nil
+		}}
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the unlock key")
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "only display the key")
+	return cmd
+}

@@ -1,0 +1,73 @@
+package converge
+
+import (
+	"context"
+	"fmt"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+)
+
+// Services waits for one service after the other, unless detach is set.
+func Services(ctx context.Context, c *cli.Env, ss []*shoalv1.Service, detach, quiet bool) error {
+	if detach {
+		return nil
+	}
+	for _, s := range ss {
+		if err := Service(ctx, c, s, quiet); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Service waits until a service is up, shows the progress, and says what is in the way if it takes long. See
+// [client.Client.Converge].
+func Service(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool) error {
+	tty := c.Terminal() && !quiet
+	last, said := "", ""
+	open := false // a terminal's line is written over until it is done
+	err := c.API().Converge(ctx, s, func(now client.Convergence) {
+		switch {
+		case now.Done && tty:
+			fmt.Fprintf(c.Err, "\r\033[K%s\n", now.Line)
+			open = false
+		case quiet:
+		case now.Done:
+			fmt.Fprintln(c.Err, now.Line)
+		case now.Away != nil:
+			if msg := client.Message(now.Away); last != msg {
+				last = msg
+				fmt.Fprintf(c.Err, "%s: %s: waiting\n", s.GetSpec().GetName(), last)
+			}
+		default:
+			show := now.Line
+			// A reason, whole, has lines of its own on a terminal.
+			if tty && now.Reason != "" && now.Reason != said {
+				fmt.Fprintf(c.Err, "\r\033[K%s\n", now.Reason)
+				said, last = now.Reason, ""
+			} else if !tty && now.Reason != "" {
+				show += " (" + now.Reason + ")"
+			}
+			if show == last {
+				return
+			}
+			if last = show; tty {
+				fmt.Fprintf(c.Err, "\r\033[K%s", cli.Clip(show, 79))
+				open = true
+			} else {
+				fmt.Fprintln(c.Err, show)
+			}
+		}
+		c.Warn(now.Faults)
+	})
+	if open {
+		fmt.Fprintln(c.Err)
+	}
+	if err == nil {
+		WarnOfNotes(ctx, c, s)
+		WarnOfFindings(ctx, c, s)
+	}
+	return err
+}

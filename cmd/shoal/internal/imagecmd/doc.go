@@ -1,0 +1,2 @@
+// Package imagecmd implements 'shoal image', and logging in to registries.
+package imagecmd

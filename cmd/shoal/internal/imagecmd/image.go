@@ -1,0 +1,168 @@
+package imagecmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/platformflag"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Commands returns 'image', its hidden shortcuts, 'login' and 'logout'.
+func Commands(c *cli.Env) []*cobra.Command {
+	return append(shortcuts(c), imageCmd(c), loginCmd(c), logoutCmd(c))
+}
+
+func imageCmd(c *cli.Env) *cobra.Command {
+	cmd := cli.Group("image", "Manage the images of a node", nil, imageLs(c), imagePull(c), imageRm(c), imagePrune(c), imageLoad(c), imageSave(c), imageInspect(c))
+	cmd.Example = "  shoal image pull nginx\n  shoal image load -i web.tar"
+	return cmd
+}
+
+func imagePull(c *cli.Env) *cobra.Command {
+	var node string
+	var quiet bool
+	var platform platformflag.Flag
+	cmd := &cobra.Command{Use: "pull NAME[:TAG|@DIGEST]", Short: "Pull an image to a node", Args: cli.Exactly(1),
+		Example: "  shoal image pull nginx\n  shoal image pull --node node2 registry.example.com:5000/web:1.4",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := spec.ValidateImage(args[0]); err != nil {
+				return err
+			}
+			if err := platform.Parse(cmd); err != nil {
+				return err
+			}
+			id, err := c.NodeRef(cmd, node)
+			if err != nil {
+				return err
+			}
+			if err := platform.Check(cmd.Context(), c, id); err != nil {
+				return err
+			}
+			auth, err := logins.ForImage(args[0])
+			if err != nil {
+				return err
+			}
+			stream, err := c.Node().ImagePull(cmd.Context(), client.ForNode(&shoalv1.ImagePullRequest{Image: args[0], Auth: auth}, id))
+			if err != nil {
+				return err
+			}
+			defer stream.Close()
+			tty, last := c.Terminal() && !quiet, ""
+			for stream.Receive() {
+				m := stream.Msg()
+				if m.Done != "" {
+					if tty {
+						fmt.Fprint(c.Err, "\r\033[K")
+					}
+					fmt.Fprintln(c.Out, m.Done)
+					return nil
+				}
+				switch {
+				case quiet || m.Progress == last:
+				case tty:
+					fmt.Fprintf(c.Err, "\r\033[K%s", cli.Clip(m.Progress, 79))
+				default:
+					fmt.Fprintln(c.Err, m.Progress)
+				}
+				last = m.Progress
+			}
+			if tty && last != "" {
+				fmt.Fprintln(c.Err)
+			}
+			if err := stream.Err(); err != nil {
+				return c.API().Explain(err)
+			}
+			return errors.New("the node ended the pull without a reason: see its agent's log")
+		}}
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "suppress the progress output")
+	platform.Add(cmd.Flags())
+	c.OnNode(cmd, &node)
+	return cmd
+}
+
+func imageRm(c *cli.Env) *cobra.Command {
+	var node string
+	var force bool
+	cmd := &cobra.Command{Use: "rm IMAGE [IMAGE...]", Short: "Remove images from a node", Example: "  shoal image rm web:1.3", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := c.NodeRef(cmd, node)
+			if err != nil {
+				return err
+			}
+			var errs []error
+			for _, a := range args {
+				resp, err := c.Node().ImageRemove(cmd.Context(), client.ForNode(&shoalv1.ImageRemoveRequest{Image: a, Force: force}, id))
+				if err != nil {
+					errs = append(errs, err)
+					continue
+				}
+				for _, r := range resp.Msg.Removed {
+					fmt.Fprintln(c.Out, "Untagged: "+r)
+				}
+			}
+			return errors.Join(errs...)
+		}}
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "remove images even if a task uses them")
+	c.OnNode(cmd, &node)
+	return cmd
+}
+
+func imagePrune(c *cli.Env) *cobra.Command {
+	var node, until string
+	var all, force bool
+	cmd := &cobra.Command{Use: "prune", Short: "Remove unused images from a node", Example: "  shoal image prune -a --filter until=24h", Args: cli.Exactly(0),
+		Long: "Prune removes untagged images that no task uses. With -a it removes all images that no\ntask uses.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var unused time.Duration
+			if until != "" {
+				v, ok := strings.CutPrefix(until, "until=")
+				if !ok {
+					return cli.UsageError(cmd, fmt.Errorf("--filter %q: use until=DURATION", until))
+				}
+				var err error
+				if unused, err = time.ParseDuration(v); err != nil || unused < 0 {
+					return cli.UsageError(cmd, fmt.Errorf("--filter %q: want a duration like 24h", until))
+				}
+			}
+			id, err := c.NodeRef(cmd, node)
+			if err != nil {
+				return err
+			}
+			resp, err := c.Node().ImagePrune(cmd.Context(), client.ForNode(&shoalv1.ImagePruneRequest{All: all, UnusedMs: unused.Milliseconds()}, id))
+			if err != nil {
+				return err
+			}
+			for _, r := range resp.Msg.Removed {
+				fmt.Fprintln(c.Out, "Removed: "+r)
+			}
+			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", bytesText(resp.Msg.Bytes))
+			return nil
+		}}
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused images, not just untagged ones")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
+	cmd.Flags().StringVar(&until, "filter", "", "only remove images that have been unused for this long, until=DURATION")
+	c.OnNode(cmd, &node)
+	return cmd
+}
+
+// shortcuts are Docker's commands without the noun, for who has them in the fingers.
+func shortcuts(c *cli.Env) []*cobra.Command {
+	images := imageLs(c)
+	images.Use, images.Aliases = "images [NAME]", nil
+	rmi := imageRm(c)
+	rmi.Use, rmi.Aliases = "rmi IMAGE [IMAGE...]", nil
+	out := []*cobra.Command{images, rmi, imagePull(c), imageLoad(c), imageSave(c)}
+	for _, cmd := range out {
+		cmd.Hidden = true
+	}
+	return out
+}

@@ -1,0 +1,81 @@
+package agentcmd
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/fastpath/tc"
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/vip"
+	"github.com/shoalnet/shoal/vip/ipvs"
+	"github.com/shoalnet/shoal/vip/nft"
+)
+
+// pickFastPath gives cfg those parts of the fast path that --fast-path and the kernel allow, and the
+// reason. end removes what doesn't outlast an agent; the parts can be used again after it.
+func pickFastPath(cfg *agent.Config, want string, notices *nl.Notices) (end func() error) {
+	oneLine := func(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+	if want == "off" {
+		cfg.FastPathReason = "the agent runs with --fast-path off"
+		return func() error { return nil }
+	}
+	if err := tc.Probe(); err != nil {
+		cfg.Log.Info("the kernel doesn't support the fast path; every packet passes the rules", "reason", err)
+		cfg.FastPathReason = oneLine(err)
+		return func() error { return nil }
+	}
+	parts, reason := tc.Config{Notices: notices}, "the kernel has eBPF with connection tracking"
+	if want == "network" {
+		reason += "; --fast-path network turns the host bypass off, and balancing in sockets"
+	} else {
+		if parts.Bypass = tc.CanBypass(); parts.Bypass {
+			reason += ", and supports the host bypass"
+		} else {
+			reason += ", but is too old for the host bypass"
+		}
+		var err error
+		if parts.Sockets, err = tc.NewSockets(cfg.Instance); err == nil {
+			reason += "; virtual IPs are balanced in sockets"
+		} else {
+			reason += "; no balancing in sockets: " + oneLine(err)
+		}
+	}
+	fast := tc.New(parts)
+	fast.SendBy(func() []string { return cfg.UnderlayDevices() }) // the caller sets that later
+	cfg.FastPath, cfg.FastPathReason = fast, reason
+	if parts.Sockets == nil {
+		return fast.Close
+	}
+	cfg.Sockets = parts.Sockets
+	return func() error { return errors.Join(parts.Sockets.Close(), fast.Close()) }
+}
+
+// pickDataPath chooses the VIP data path, and says why.
+func pickDataPath(want string, notices *nl.Notices, log *slog.Logger) (vip.Dataplane, string, error) {
+	switch want {
+	case "ipvs":
+		if err := ipvs.Probe(); err != nil {
+			return nil, "", fmt.Errorf("data path ipvs: %w: use --data-path nft, or auto", err)
+		}
+		return ipvs.New(ipvs.Config{Log: log}), "set with --data-path", nil
+	case "nft":
+		if err := nft.Probe(); err != nil {
+			return nil, "", fmt.Errorf("data path nft: %w", err)
+		}
+		return nft.New(nft.Config{Log: log, Notices: notices}), "set with --data-path", nil
+	case "auto":
+		ipvsErr := ipvs.Probe()
+		if ipvsErr == nil {
+			return ipvs.New(ipvs.Config{Log: log}), "the kernel has IPVS", nil
+		}
+		if err := nft.Probe(); err != nil {
+			return nil, "", fmt.Errorf("no VIP data path works here: ipvs: %w; nft: %w", ipvsErr, err)
+		}
+		log.Warn("IPVS not available; using nftables for virtual IPs", "reason", ipvsErr)
+		return nft.New(nft.Config{Log: log, Notices: notices}), ipvsErr.Error(), nil
+	}
+	return nil, "", fmt.Errorf("data path %q is unknown", want)
+}

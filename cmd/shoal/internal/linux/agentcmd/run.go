@@ -1,0 +1,167 @@
+package agentcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/dns"
+	dockerapi "github.com/shoalnet/shoal/docker/api"
+	"github.com/shoalnet/shoal/docker/engine"
+	"github.com/shoalnet/shoal/flows/conntrack"
+	ingressnft "github.com/shoalnet/shoal/ingress/nft"
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/walk"
+	"github.com/shoalnet/shoal/overlay"
+	"github.com/shoalnet/shoal/overlay/vxlan"
+	policynft "github.com/shoalnet/shoal/policy/nft"
+	"github.com/shoalnet/shoal/requests/kernel"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/runtime/attached"
+	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/runtime/container"
+	"github.com/shoalnet/shoal/runtime/process"
+	"github.com/shoalnet/shoal/runtime/volume"
+)
+
+// runAgent picks the implementations and runs the agent.
+func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath, dockerEngine string, hidden, ulimits []string, ctr container.Config) error {
+	if err := vxlan.Probe(); err != nil {
+		return err
+	}
+	notices, err := nl.Listen("", overlay.VIPLabel)
+	if err != nil {
+		// Then everything is read in every pass.
+		cfg.Log.Warn("can't subscribe to kernel notifications; the agent will use more CPU", "error", err)
+	}
+	defer notices.Close()
+	if cfg.VIP, cfg.VIPReason, err = pickDataPath(dataPath, notices, cfg.Log); err != nil {
+		return err
+	}
+	closeFastPath := pickFastPath(&cfg, fastPath, notices)
+	defer func() {
+		if err := closeFastPath(); err != nil {
+			cfg.Log.Warn("can't close the fast path", "err", err)
+		}
+	}()
+	dp := vxlan.New(vxlan.Config{Instance: cfg.Instance, FastPath: cfg.FastPath != nil, Log: cfg.Log, Notices: notices})
+	cfg.Overlay = dp
+	cfg.WatchKernel, cfg.Drops = dp.Watch, dp.Drops
+	cfg.UnderlayMTU, cfg.UnderlayDevices = dp.UnderlayMTU, dp.UnderlayDevices
+	if cfg.EncryptionPort != 0 {
+		cfg.WireGuard, cfg.WireGuardInstalled, cfg.Unheard = vxlan.ProbeWireGuard, vxlan.WireGuardInstalled, dp.Unheard
+	}
+	cfg.OpenProber = func(netns string) (agent.Prober, error) { return vxlan.OpenProber(netns) }
+	if err := ingressnft.Probe(); err != nil {
+		return err
+	}
+	ports := ingressnft.New(ingressnft.Config{Instance: cfg.Instance, Log: cfg.Log, Notices: notices})
+	defer ports.Close()
+	cfg.Ingress, cfg.Blocked, cfg.DropRules = ports, ports.Blocked, ports.DropRules
+	cfg.Policy = policynft.New(policynft.Config{Notices: notices, IPVS: cfg.VIP.Name() == "ipvs"})
+	cfg.Tracer = walk.Walker{}
+	cfg.Flows = conntrack.Reader{}
+	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
+	cfg.Cleanup = func() error {
+		return errors.Join(closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+	}
+	cfg.HostRoutes = func() []netip.Prefix {
+		rs, err := nl.HostRoutes()
+		if err != nil {
+			cfg.Log.Warn("can't read the host's routes; a new subnet may overlap one", "error", err)
+		}
+		return rs
+	}
+	cfg.Upstreams = dns.Upstreams(resolvConfPath)
+	cfg.Dial = nl.Dial
+	cfg.SearchDomains = func() []string { return dns.SearchDomains(resolvConfPath) }
+	// The kernel's out-of-memory killer takes tasks first; what this process starts
+	// for them takes its own value. It needs CAP_SYS_RESOURCE: where that is missing,
+	// there is no protection to have.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-500"), 0) // dockerd's
+	exe, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("own executable: %w", err)
+	}
+	hidden = append(hidden, cfg.DataDir, runDir)
+	if !slices.ContainsFunc(hidden, func(d string) bool { return within(cfg.Socket, d) }) {
+		cfg.Log.Warn("tasks that run as root can use the agent's socket; move it below --run-dir, or hide its directory with --hide", "socket", cfg.Socket)
+	}
+	hidden = append(hidden, containerdDirs(ctr.Address)...)
+	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes"), Hidden: hidden}
+	executors := map[string]runtime.Executor{}
+	if ctr.Address != "" {
+		node := cfg.NodeName
+		if h, err := os.Hostname(); err == nil && node == "" {
+			node = h
+		}
+		ctr.Instance, ctr.Node, ctr.RunDir, ctr.Volumes, ctr.Hidden, ctr.Log = cfg.Instance, node, runDir, cfg.Volumes, hidden, cfg.Log
+		x := container.New(ctr)
+		defer x.Close()
+		cfg.Images, executors[runtime.ExecutorContainer] = x, x
+	}
+	rt, err := process.New(process.Config{Executors: executors, Instance: cfg.Instance, Cgroup: cgroup.Root + "/" + cfg.Instance, StateDir: filepath.Join(cfg.DataDir, "tasks"), RunDir: filepath.Join(runDir, "tasks"), Hidden: hidden, Ulimits: ulimits, Exe: []string{exe}, Log: cfg.Log})
+	if err != nil {
+		return err
+	}
+	if cfg.Runtime, err = attached.New(rt, attached.Config{Instance: cfg.Instance, Dir: filepath.Join(runDir, "attached"), Leave: vxlan.Leave, Exe: []string{exe}, Log: cfg.Log}); err != nil {
+		return errors.Join(err, rt.Close())
+	}
+	// Of a unit of Type=notify; the variable is no affair of tasks.
+	notify := os.Getenv("NOTIFY_SOCKET")
+	if cfg.GoesDown == nil {
+		cfg.GoesDown = func() bool { return goesDown(notify) }
+	}
+	cfg.Docker = dockerapi.New(client.New(cfg.Socket), cfg.Version, cfg.Log)
+	cfg.Ready = func() { _, _ = daemon.SdNotify(true, daemon.SdNotifyReady) }
+	var eng *engine.Engine
+	if dockerEngine != "off" {
+		if eng, err = engine.New(engine.Config{Client: client.New(cfg.Socket), Host: dockerEngine, Driver: cfg.Instance, Plugin: filepath.Join(engine.PluginDir, cfg.Instance+".sock"),
+			Dir: cfg.DataDir, Own: []string{cfg.DockerSocket}, Log: cfg.Log}); err != nil {
+			return errors.Join(err, cfg.Runtime.Close())
+		}
+		cfg.DockerFindings = eng.Findings
+	}
+	a, err := agent.New(cfg)
+	if err != nil {
+		return errors.Join(err, cfg.Runtime.Close())
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	if eng != nil {
+		wg.Go(func() { eng.Run(ctx) })
+	}
+	err = a.Run(ctx)
+	cancel()
+	wg.Wait()
+	return errors.Join(err, cfg.Runtime.Close())
+}
+
+// within tells whether a path is below a directory.
+func within(path, dir string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// containerdDirs are containerd's, which tasks find empty: who reaches its socket rules
+// the node, and in them are the file systems of all containers. The directory of a socket
+// that lies among others' things is not its own.
+func containerdDirs(socket string) []string {
+	if socket == "" {
+		return nil
+	}
+	dirs := []string{"/var/lib/containerd"} // its default root
+	if d := filepath.Dir(socket); !slices.Contains([]string{"/", "/run", "/var/run", "/tmp"}, d) {
+		dirs = append(dirs, d)
+	}
+	return dirs
+}

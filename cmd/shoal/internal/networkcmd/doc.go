@@ -1,0 +1,2 @@
+// Package networkcmd implements 'shoal net'.
+package networkcmd

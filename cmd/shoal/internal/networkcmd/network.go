@@ -1,0 +1,85 @@
+package networkcmd
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// New returns the command 'net'.
+func New(c *cli.Env) *cobra.Command {
+	return cli.Group("net", "Manage networks", []string{"network"}, netCreate(c), netLs(c), netInspect(c), netConnect(c), netDisconnect(c), netRm(c), netPrune(c), netRotateKeys(c))
+}
+
+func netCreate(c *cli.Env) *cobra.Command {
+	req := &shoalv1.CreateNetworkRequest{}
+	var opts, lbls []string
+	var attachable bool
+	cmd := &cobra.Command{
+		Use: "create NETWORK", Short: "Create a network", Args: cli.Exactly(1),
+		Example: `  shoal net create app
+  shoal net create --subnet 10.9.0.0/24 --gateway 10.9.0.254 app
+  shoal net create --subnet 10.9.0.0/24 --subnet 10.10.0.0/24 --ip-range 10.9.0.128/25 app
+  shoal net create --opt encrypted secure
+  shoal net create --internal --label tier=data backend
+  shoal net create --policy deny shop
+  shoal net create --driver bridge --opt mtu=1400 --opt icc=false here`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.Name, req.Unattachable = args[0], !attachable
+			var err error
+			if req.Labels, err = keyvalue.Labels(lbls); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			for _, o := range opts {
+				k, v, ok := strings.Cut(o, "=")
+				if !ok && k != spec.OptEncrypted {
+					return cli.UsageError(cmd, fmt.Errorf("option %q: want key=value, like mtu=1400", o))
+				}
+				if req.Options == nil {
+					req.Options = map[string]string{}
+				}
+				req.Options[k] = v
+			}
+			if err := cmp.Or(spec.ValidateOptions(req.Options), spec.ValidatePolicy(req.Policy)); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			if req.Policy == spec.PolicyAllow {
+				req.Policy = "" // the default, which older managers know
+			}
+			if req.Driver == spec.DriverBridge && req.Node == "" {
+				var err error
+				if req.Node, err = c.Self(cmd.Context()); err != nil {
+					return err
+				}
+			}
+			made, err := c.API().CreateNetwork(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(c.Out, made.Id)
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.StringVarP(&req.Driver, "driver", "d", spec.DriverOverlay, "driver: overlay (all nodes) or bridge (one node)")
+	f.StringVar(&req.Node, "node", "", "node of a bridge network (default: this one)")
+	f.StringSliceVar(&req.Subnets, "subnet", nil, "subnet in CIDR format, like 10.9.0.0/24 (default: the next free one of the address pool; repeatable)")
+	f.StringSliceVar(&req.Gateways, "gateway", nil, "gateway address, one per subnet (default: the subnet's first address)")
+	f.StringSliceVar(&req.IpRanges, "ip-range", nil, "allocate addresses from a sub-range of the subnet")
+	f.BoolVar(&req.Internal, "internal", false, "restrict external access to the network")
+	f.StringVar(&req.Policy, "policy", spec.PolicyAllow, "connections that no service's rules mention: allow, or deny (see --allow-from of 'svc create')")
+	_ = cmd.RegisterFlagCompletionFunc("policy", cobra.FixedCompletions([]string{spec.PolicyAllow, spec.PolicyDeny}, cobra.ShellCompDirectiveNoFileComp))
+	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), or icc=false (tasks can't reach each other)")
+	f.StringArrayVar(&lbls, "label", nil, "set a label, KEY=VALUE (repeatable)")
+	f.BoolVar(&attachable, "attachable", true, "let workers attach containers of Docker, podman and nerdctl; with --attachable=false only managers can")
+	_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions([]string{spec.DriverOverlay, spec.DriverBridge}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("node", c.Complete(c.NodeNames))
+	return cmd
+}

@@ -1,0 +1,2 @@
+// Package nodecmd implements 'shoal node'.
+package nodecmd

@@ -1,0 +1,74 @@
+package nodecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// drain is a drain that the user asks for.
+type drain struct {
+	node   *shoalv1.NodeInfo
+	before *shoalv1.ListVolumesResponse
+	others []string // names of the replicas that write to files of the node which don't move
+}
+
+// planDrain finds out what a node's drain does to data.
+func planDrain(ctx context.Context, c *cli.Env, ref string) (*drain, error) {
+	nodes, _, err := c.Nodes(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	d := &drain{node: nodes[0]}
+	if d.before, err = c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Drain: d.node.Id}); err != nil {
+		return nil, err
+	}
+	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Node: d.node.Id})
+	if err != nil {
+		return nil, err
+	}
+	tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return t.Service == "" || !client.LeavesFiles(t, d.before) })
+	if len(tasks) == 0 {
+		return d, nil
+	}
+	services, err := c.Services(ctx)
+	for _, t := range tasks {
+		if i := slices.IndexFunc(services, func(s *shoalv1.Service) bool { return s.Id == t.Service }); i >= 0 && !view.Global(services[i].GetSpec().GetMode()) {
+			d.others = append(d.others, fmt.Sprintf("%s.%d", services[i].GetSpec().GetName(), t.Slot))
+		}
+	}
+	return d, err
+}
+
+// followDrain warns of data that a drain leaves behind, and waits for the volumes that it moves.
+func followDrain(ctx context.Context, c *cli.Env, d *drain, detach, quiet bool) error {
+	if len(d.others) > 0 {
+		fmt.Fprintf(c.Err, "warning: these replicas write to a volume or directory of %s, which doesn't move with them: %s\n",
+			d.node.Name, spec.FormatNames(d.others))
+	}
+	wait := false
+	for _, r := range d.before.Drained {
+		moves := r.Outcome == spec.DrainMoves || r.Outcome == spec.DrainStays
+		if wait = wait || moves; !moves || detach && r.Outcome == spec.DrainStays {
+			fmt.Fprintf(c.Err, "warning: %s\n", r.Message)
+		}
+	}
+	leaving := slices.ContainsFunc(d.before.Moves, func(m *shoalv1.VolumeMove) bool {
+		return m.From == d.node.Id && spec.VolumeMove{Phase: m.Phase}.Active()
+	})
+	if detach || !wait && !leaving {
+		return nil
+	}
+	view := converge.NewMoveView(c, quiet)
+	if err := view.End(c.API().AwaitDrain(ctx, d.node.Id, d.before, view.Show)); err != nil {
+		return cli.Pending("node %s gets no new tasks, but it isn't empty: %w", d.node.Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package secretcmd implements 'shoal secret' and 'shoal config'.
+package secretcmd

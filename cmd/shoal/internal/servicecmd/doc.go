@@ -1,0 +1,2 @@
+// Package servicecmd implements 'shoal svc'. Package serviceflags has the settings of a service.
+package servicecmd

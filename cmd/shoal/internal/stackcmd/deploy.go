@@ -1,0 +1,190 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
+	"github.com/shoalnet/shoal/stack"
+)
+
+// shellVariables are the variables that stack files can use.
+func shellVariables() map[string]string {
+	out := map[string]string{}
+	for _, e := range os.Environ() {
+		k, v, _ := strings.Cut(e, "=")
+		out[k] = v
+	}
+	return out
+}
+
+// loadStack reads stack files, and tells what of them has no effect.
+func loadStack(c *cli.Env, cmd *cobra.Command, files []string, raw bool) (*stack.File, error) {
+	if len(files) == 0 {
+		return nil, cli.UsageError(cmd, errors.New("no stack file: name one with -c, or - for standard input"))
+	}
+	logrus.SetOutput(io.Discard) // the library's own warnings: ours have file and line
+	f, err := stack.Load(cmd.Context(), stack.Options{Files: files, Stdin: c.In, Env: shellVariables(), Raw: raw})
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range f.Warnings {
+		fmt.Fprintln(c.Err, "warning:", w)
+	}
+	for _, n := range f.Notes {
+		fmt.Fprintln(c.Err, "warning:", n)
+	}
+	return f, nil
+}
+
+func stackDeploy(c *cli.Env) *cobra.Command {
+	var files []string
+	var s stack.Settings
+	var auth, dry, detach, quiet bool
+	var timeout time.Duration
+	cmd := &cobra.Command{Use: "deploy [flags] STACK", Aliases: []string{"up"}, Short: "Deploy a new stack or update an existing stack", Args: cli.Exactly(1),
+		Long: `Deploy creates the networks, secrets, configs and services in stack files (Compose files). If
+the stack exists, deploy updates its services. Unchanged services keep their tasks. The managers
+check all changes before the first is made. Services change in the order of depends_on. The exit
+status is 0 only if all services run as the files say.`,
+		Example:           "  shoal stack deploy -c shop.yml shop\n  shoal stack deploy -c shop.yml -c production.yml --dry-run shop\n  docker compose config | shoal stack deploy -c - shop",
+		ValidArgsFunction: completeStacks(c),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !slices.Contains([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, s.Resolve) {
+				return cli.UsageError(cmd, fmt.Errorf("--resolve-image %q: use %s, %s or %s", s.Resolve, stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever))
+			}
+			if timeout < 0 {
+				return cli.UsageError(cmd, fmt.Errorf("--timeout %s is negative: use a duration like 5m", timeout))
+			}
+			f, err := loadStack(c, cmd, files, false)
+			if err != nil {
+				return err
+			}
+			o, err := f.Objects(args[0])
+			if err != nil {
+				return err
+			}
+			if auth {
+				s.Auth = logins.ForImage
+			}
+			plan, err := stack.NewPlan(cmd.Context(), c.API(), o, s)
+			if err != nil {
+				return err
+			}
+			for _, w := range plan.Warnings {
+				fmt.Fprintln(c.Err, "warning:", w)
+			}
+			if dry {
+				return showPlan(c, plan.Changes)
+			}
+			return deploy(cmd.Context(), c, plan, stack.DeployOptions{Detach: detach, Timeout: timeout}, quiet)
+		}}
+	f := cmd.Flags()
+	f.StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable; later files override earlier ones)")
+	f.BoolVar(&s.Prune, "prune", false, "remove services that are no longer in the stack files")
+	f.BoolVar(&auth, "with-registry-auth", false, "send registry authentication details to the nodes")
+	f.StringVar(&s.Resolve, "resolve-image", stack.ResolveAlways, "when to ask registries for the digests of images: always, changed or never")
+	f.BoolVar(&dry, "dry-run", false, "show the changes without making them")
+	f.BoolVarP(&detach, "detach", "d", false, "exit after the last change instead of waiting for the services to converge (conditions in depends_on are still waited for)")
+	f.DurationVar(&timeout, "timeout", 0, "how long to wait for each service (default: until it has made no progress for 2m)")
+	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
+	c.OutputFlag(cmd, "json")
+	_ = cmd.RegisterFlagCompletionFunc("resolve-image", cobra.FixedCompletions([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+// showPlan prints a line for each object, and further ones for what an update changes.
+func showPlan(c *cli.Env, changes []stack.Change) error {
+	if c.Output == "json" {
+		return c.JSON(slices.Concat([]stack.Change{}, changes))
+	}
+	rows := [][]string{{"ACTION", "KIND", "NAME", "CHANGES"}}
+	for _, ch := range changes {
+		fields := ch.Fields
+		if ch.ReplacesTasks {
+			fields = append(slices.Clip(fields), "(replaces its tasks)")
+		}
+		if len(fields) == 0 {
+			fields = []string{""}
+		}
+		for i, f := range fields {
+			if i > 0 {
+				rows = append(rows, []string{"", "", "", f})
+				continue
+			}
+			rows = append(rows, []string{ch.Action, ch.Kind, ch.Name, f})
+		}
+	}
+	c.Table(rows)
+	return nil
+}
+
+// applyPlan makes what is planned, and waits until all services are up.
+func applyPlan(ctx context.Context, c *cli.Env, plan *stack.Plan, detach, quiet bool) error {
+	return deploy(ctx, c, plan, stack.DeployOptions{Detach: detach}, quiet)
+}
+
+// deploy carries a plan out, and shows its progress.
+func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOptions, quiet bool) error {
+	o.Warn = func(text string) { fmt.Fprintln(c.Err, "warning:", text) }
+	if !quiet {
+		o.Say = func(line string) { fmt.Fprintln(c.Out, line) }
+	}
+	o.Progress = func(_ string, now client.Convergence) {
+		switch {
+		case quiet:
+		case now.Reason != "":
+			fmt.Fprintf(c.Err, "%s (%s)\n", now.Line, now.Reason)
+		default:
+			fmt.Fprintln(c.Err, now.Line)
+		}
+		c.Warn(now.Faults)
+	}
+	changed, err := plan.Deploy(ctx, o)
+	switch {
+	case err != nil && len(changed) > 0:
+		return cli.PendingError{Err: err}
+	case err == nil && !quiet && !o.Detach && !plan.Changed():
+		fmt.Fprintln(c.Out, "Nothing has changed")
+	case err == nil && !o.Detach:
+		for _, s := range changed {
+			converge.WarnOfNotes(ctx, c, s)
+		}
+		converge.WarnOfFindings(ctx, c, changed...)
+	}
+	return err
+}
+
+func stackConfig(c *cli.Env) *cobra.Command {
+	var files []string
+	var raw bool
+	cmd := &cobra.Command{Use: "config [flags]", Short: "Print the merged stack files, with variables substituted", Args: cli.Exactly(0),
+		Example: "  shoal stack config -c shop.yml -c production.yml",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			f, err := loadStack(c, cmd, files, raw)
+			if err != nil {
+				return err
+			}
+			b, err := f.Config()
+			if err != nil {
+				return err
+			}
+			_, err = c.Out.Write(b)
+			return err
+		}}
+	cmd.Flags().StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable)")
+	cmd.Flags().BoolVar(&raw, "skip-interpolation", false, "don't substitute variables")
+	return cmd
+}

@@ -1,0 +1,2 @@
+// Package stackcmd implements 'shoal stack' and 'shoal import'.
+package stackcmd

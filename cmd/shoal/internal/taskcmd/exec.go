@@ -1,0 +1,70 @@
+package taskcmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
+)
+
+func execCmd(c *cli.Env) *cobra.Command {
+	start := &shoalv1.ExecRequest_Start{}
+	var flags *serviceflags.Flags
+	cmd := &cobra.Command{
+		Use: "exec [flags] TASK COMMAND [ARG...]", Short: "Execute a command in a running task", Args: cobra.ArbitraryArgs,
+		Long: `Exec runs a command in a task on any node, and returns the command's exit status. The status
+is 126 if the command can't be executed, and 127 if it isn't found. SERVICE.SLOT names a
+replica, such as web.1. With -d the command runs in the background until it or the task ends.`,
+		Example: `  shoal exec c1 ip route
+  shoal exec -it web.1 bash
+  shoal exec -d c1 tcpdump -i eth0 -w /tmp/c1.pcap
+  tar -c . | shoal exec -i c1 tar -x -C /tmp`,
+		ValidArgsFunction: c.Complete(c.TaskNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 && args[1] == "--" {
+				args = append(args[:1:1], args[2:]...)
+			}
+			if len(args) < 2 {
+				return cli.UsageError(cmd, fmt.Errorf("exec takes a task and a command, like: shoal exec c1 ip addr"))
+			}
+			given, err := flags.Task(args[1:])
+			if err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			ts := given.Spec
+			start.Command, start.Env, start.Dir, start.User, start.Tty = ts.Command, ts.Env, ts.Dir, ts.User, ts.Tty
+			if start.Detach && (start.Stdin || start.Tty) {
+				return cli.UsageError(cmd, fmt.Errorf("exec -d can't be combined with -i or -t"))
+			}
+			t, err := c.RunningTask(cmd.Context(), args[0])
+			if err != nil {
+				return c.PointTo(cmd.Context(), args[0], err, "name one of its replicas: REPLICAS")
+			}
+			if t.Node == "" || client.Ended(t) {
+				return fmt.Errorf("task %s is %s: exec needs a running task", t.Name, t.GetStatus().GetState())
+			}
+			start.Task = t.Id
+			err = exec(cmd.Context(), c, t.Node, start)
+			var lost *lostError
+			if errors.As(err, &lost) {
+				if start.Detach {
+					return fmt.Errorf("%w: it is unknown whether the command was started", lost)
+				}
+				return fmt.Errorf("%w, and the command was killed: run it again when the agent is back: shoal %s", lost, quoted(os.Args[1:]))
+			}
+			return err
+		},
+	}
+	f := cmd.Flags()
+	f.SetInterspersed(false)
+	f.BoolVarP(&start.Detach, "detach", "d", false, "detached mode: run the command in the background")
+	f.BoolVarP(&start.Stdin, "interactive", "i", false, "keep standard input open")
+	flags = serviceflags.Add(cmd, serviceflags.Exec, c.API)
+	return cmd
+}

@@ -1,0 +1,104 @@
+// Package uicmd implements 'shoal ui' and the tokens of the web page.
+package uicmd
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/ui"
+)
+
+// New returns the command 'ui'.
+func New(c *cli.Env) *cobra.Command {
+	var addr string
+	var noBrowser bool
+	cmd := &cobra.Command{Use: "ui", Short: "Open a page that shows what runs where, and what is wrong", Args: cli.Exactly(0),
+		Long: `Ui serves a page about the cluster on this machine's loopback address, and prints a link to it.
+The link signs in one browser, with full access. The page is there until the command ends.
+
+Run it on a manager. To see the page on another machine, forward the port with SSH:
+
+  ssh -t -L 9948:127.0.0.1:9948 node1 shoal ui
+
+Every manager's agent serves the same page all the time: on a unix socket, and on the network
+with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`,
+		Example: `  shoal ui
+  shoal ui --addr 127.0.0.1:8000 --no-browser`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			at, err := netip.ParseAddrPort(addr)
+			if err != nil || !at.Addr().IsLoopback() {
+				return cli.UsageError(cmd, fmt.Errorf("--addr %q: want a loopback address with a port, like 127.0.0.1:9948; 'shoal agent --ui-addr' serves the page on the network", addr))
+			}
+			// A mistake in the socket, or a node in no cluster, is told here rather than in the browser.
+			if err := ui.CheckManager(cmd.Context(), c.API()); err != nil {
+				return err
+			}
+			ln, err := net.Listen("tcp", addr)
+			if err != nil && !cmd.Flags().Changed("addr") {
+				ln, err = net.Listen("tcp", netip.AddrPortFrom(at.Addr(), 0).String()) // another is open
+			}
+			if err != nil {
+				return fmt.Errorf("--addr %s: %w", addr, err)
+			}
+			s := ui.New(ui.Config{Client: c.API()})
+			defer s.Close()
+			link := fmt.Sprintf("http://%s/#code=%s", ln.Addr(), s.Code())
+			fmt.Fprintf(c.Out, "The page is at this address until you press Ctrl+C. The link works once:\n\n    %s\n\n", link)
+			if !noBrowser {
+				openBrowser(cmd.Context(), link)
+			}
+			return s.Serve(cmd.Context(), ln)
+		}}
+	cmd.Flags().StringVar(&addr, "addr", "127.0.0.1:9948", "loopback address and port of the page")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the link")
+	return cmd
+}
+
+// openBrowser opens a link where there is a desktop. Root's browser would be the wrong one.
+func openBrowser(ctx context.Context, link string) {
+	if os.Geteuid() == 0 || os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {
+		return
+	}
+	if path, err := exec.LookPath("xdg-open"); err == nil {
+		cmd := exec.CommandContext(ctx, path, link)
+		if cmd.Start() == nil {
+			go func() { _ = cmd.Wait() }() // ends with ctx
+		}
+	}
+}
+
+// Token returns the command for the web page's tokens, which belongs below 'token'.
+func Token(c *cli.Env) *cobra.Command {
+	var readOnly bool
+	cmd := &cobra.Command{Use: "ui", Short: "Show the token to sign in to the cluster's page with", Args: cli.Exactly(0),
+		Long: `Ui prints a token to sign in with to the cluster's page, on any manager. The link that
+'shoal ui' prints needs none.
+
+'shoal token rotate manager' replaces the tokens, and signs out everybody who used one.`,
+		Example: "  shoal token ui\n  shoal token ui --read-only",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			scope := ui.Full
+			if readOnly {
+				scope = ui.ReadOnly
+			}
+			t, err := ui.Token(cmd.Context(), c.API(), scope)
+			if err != nil {
+				return err
+			}
+			if c.Output == "json" {
+				return c.JSON(map[string]any{"scope": scope, "token": t})
+			}
+			fmt.Fprintln(c.Out, t)
+			return nil
+		}}
+	cmd.Flags().BoolVar(&readOnly, "read-only", false, "print the token that can't change anything")
+	c.OutputFlag(cmd, "json")
+	return cmd
+}

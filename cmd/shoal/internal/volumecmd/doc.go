@@ -1,0 +1,2 @@
+// Package volumecmd implements 'shoal volume'.
+package volumecmd

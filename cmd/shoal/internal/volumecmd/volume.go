@@ -1,0 +1,174 @@
+package volumecmd
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// New returns the command 'volume'.
+func New(c *cli.Env) *cobra.Command {
+	cmd := cli.Group("volume", "Manage volumes", nil, volumeCreate(c), volumeLs(c), volumeInspect(c), volumeRm(c), volumePrune(c), volumeExport(c), volumeImport(c), volumeMove(c))
+	cmd.Example = "  shoal volume create data\n  shoal run --rm -v data:/data debian ls /data"
+	return cmd
+}
+
+// volumeRow is a volume for JSON, in Docker's words.
+type volumeRow struct {
+	Name       string            `json:"Name"`
+	Driver     string            `json:"Driver"`
+	Mountpoint string            `json:"Mountpoint"`
+	CreatedAt  time.Time         `json:"CreatedAt"`
+	Labels     map[string]string `json:"Labels"`
+	Scope      string            `json:"Scope"`
+	Options    map[string]string `json:"Options"`
+	Node       string            `json:"Node"`
+	InUse      []string          `json:"InUse,omitempty"`
+}
+
+func toVolumeRow(v *shoalv1.Volume, node string) volumeRow {
+	return volumeRow{Name: v.Name, Driver: "local", Mountpoint: v.Path, CreatedAt: time.UnixMilli(v.CreatedMs).UTC(), Labels: v.Labels, Scope: "local", Options: v.Options, Node: node, InUse: v.InUse}
+}
+
+func volumeCreate(c *cli.Env) *cobra.Command {
+	var node, driver, name string
+	var labelArgs, optArgs []string
+	cmd := &cobra.Command{Use: "create [VOLUME]", Short: "Create a volume on a node", Example: "  shoal volume create data --node node2", Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := spec.ValidateVolumeDriver(driver); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			if len(args) == 1 {
+				name = args[0]
+			}
+			if name != "" {
+				if err := spec.ValidateVolumeName(name); err != nil {
+					return err
+				}
+			}
+			l, err := keyvalue.Labels(labelArgs)
+			if err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			opts, err := keyvalue.Labels(optArgs)
+			if err == nil {
+				err = spec.ValidateVolumeOptions(opts)
+			}
+			if err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			id, err := c.NodeRef(cmd, node)
+			if err != nil {
+				return err
+			}
+			resp, err := c.Node().VolumeCreate(cmd.Context(), client.ForNode(&shoalv1.VolumeCreateRequest{Name: name, Labels: l, Options: opts}, id))
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(c.Out, resp.Msg.Volume.Name)
+			return nil
+		}}
+	cmd.Flags().StringVarP(&driver, "driver", "d", "local", "volume driver; only local is supported")
+	cmd.Flags().StringArrayVarP(&optArgs, "opt", "o", nil, "driver option: type=, device= or o=, as in mount(8) (repeatable)")
+	cmd.Flags().StringArrayVar(&labelArgs, "label", nil, "set a label, KEY=VALUE (repeatable)")
+	cmd.Flags().StringVar(&name, "name", "", "volume name (same as the VOLUME argument)")
+	c.OnNode(cmd, &node)
+	return cmd
+}
+
+func volumesOf(c *cli.Env, cmd *cobra.Command, node string) (string, *shoalv1.VolumeListResponse, error) {
+	id, err := c.NodeRef(cmd, node)
+	if err != nil {
+		return "", nil, err
+	}
+	resp, err := c.Node().VolumeList(cmd.Context(), client.ForNode(&shoalv1.VolumeListRequest{}, id))
+	if err != nil {
+		return "", nil, err
+	}
+	return id, resp.Msg, nil
+}
+
+func volumeInspect(c *cli.Env) *cobra.Command {
+	var node string
+	cmd := &cobra.Command{Use: "inspect VOLUME [VOLUME...]", Short: "Display detailed information on volumes", Example: "  shoal volume inspect data", Args: cli.AtLeast(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			_, resp, err := volumesOf(c, cmd, node)
+			if err != nil {
+				return err
+			}
+			out := []volumeRow{}
+			for _, a := range args {
+				found := false
+				for _, v := range resp.Volumes {
+					if v.Name == a {
+						out, found = append(out, toVolumeRow(v, resp.Node)), true
+					}
+				}
+				if !found {
+					return fmt.Errorf("no such volume: %s: see 'shoal volume ls'", a)
+				}
+			}
+			return c.JSON(out)
+		}}
+	c.OnNode(cmd, &node)
+	return cmd
+}
+
+func volumeRm(c *cli.Env) *cobra.Command {
+	var node string
+	var force bool
+	cmd := &cobra.Command{Use: "rm VOLUME [VOLUME...]", Short: "Remove volumes and their data", Example: "  shoal volume rm data", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := c.NodeRef(cmd, node)
+			if err != nil {
+				return err
+			}
+			var errs []error
+			for _, a := range args {
+				if _, err := c.Node().VolumeRemove(cmd.Context(), client.ForNode(&shoalv1.VolumeRemoveRequest{Name: a, Force: force}, id)); err != nil {
+					errs = append(errs, err)
+					continue
+				}
+				fmt.Fprintln(c.Out, a)
+			}
+			return errors.Join(errs...)
+		}}
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "succeed if a volume doesn't exist")
+	c.OnNode(cmd, &node)
+	return cmd
+}
+
+func volumePrune(c *cli.Env) *cobra.Command {
+	var node string
+	var all, force bool
+	cmd := &cobra.Command{Use: "prune", Short: "Remove unused volumes", Example: "  shoal volume prune -a", Args: cli.Exactly(0),
+		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			id, resp, err := volumesOf(c, cmd, node)
+			if err != nil {
+				return err
+			}
+			for _, v := range resp.Volumes {
+				if len(v.InUse) > 0 || !v.Anonymous && !all {
+					continue
+				}
+				if _, err := c.Node().VolumeRemove(cmd.Context(), client.ForNode(&shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}, id)); err != nil {
+					return err
+				}
+				fmt.Fprintln(c.Out, v.Name)
+			}
+			return nil
+		}}
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused volumes, not just anonymous ones")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
+	c.OnNode(cmd, &node)
+	return cmd
+}

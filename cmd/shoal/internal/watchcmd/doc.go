@@ -1,0 +1,2 @@
+// Package watchcmd implements the commands that show what is happening: events, stats, trace and flows.
+package watchcmd

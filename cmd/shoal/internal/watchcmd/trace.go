@@ -1,0 +1,129 @@
+package watchcmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/trace"
+)
+
+func traceCmd(c *cli.Env) *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "trace [OPTIONS] SOURCE DESTINATION[:PORT[/PROTOCOL]]",
+		Short: "Show a packet's way, and where it is dropped",
+		Long: `Trace tells whether a connection from SOURCE gets to DESTINATION, and if not, what drops it.
+It doesn't connect: the agents of the nodes on the way read what their kernels would do,
+including the rules of other firewalls. They probe the overlay network between the nodes.
+
+SOURCE and DESTINATION are tasks, services, nodes or IP addresses. A name stands for what
+it resolves to at SOURCE, for instance a virtual IP; then each replica is tried. A
+service as SOURCE stands for one replica on each of up to 8 nodes. The protocol is tcp
+(the default), udp, sctp or icmp. Without a PORT, trace doesn't check whether a program
+listens.
+
+The first line is the result. The others are the steps: each hook and device that the
+packet passes, and the rule that decides there. -o wide also shows rules that only accept.
+The exit status is 1 if the packet doesn't arrive.`,
+		Example: `  shoal trace client web:80
+  shoal trace web.1 10.0.1.7:53/udp
+  shoal trace node2 node3:8080      # a published port`,
+		Args: cli.Exactly(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			if _, _, _, err := trace.Destination(args[1]); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			cl, err := trace.Read(ctx, c.API())
+			if err != nil {
+				return err
+			}
+			r, err := trace.Run(ctx, cl, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			if asJSON || c.Output == "json" {
+				err = c.JSON(r)
+			} else {
+				err = printTrace(c, r)
+			}
+			if err == nil && !r.Reaches {
+				err = &cli.ExitError{Code: 1}
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "same as -o json")
+	c.OutputFlag(cmd, "json", "wide")
+	return cmd
+}
+
+// printTrace writes a result for people.
+func printTrace(c *cli.Env, r *trace.Result) error {
+	fmt.Fprintln(c.Out, r.Verdict)
+	if r.Hint != "" {
+		fmt.Fprintln(c.Out, "  "+r.Hint)
+	}
+	paths, wide := r.Paths, c.Output == "wide"
+	slices.SortStableFunc(paths, func(a, b trace.Path) int { return cmp.Compare(b2i(a.Reaches), b2i(b.Reaches)) })
+	if len(paths) > 1 && !wide {
+		paths = paths[:1]
+	}
+	for _, p := range paths {
+		fmt.Fprintln(c.Out)
+		if len(r.Paths) > 1 {
+			fmt.Fprintln(c.Out, p.Verdict+":")
+		}
+		if err := printPath(c, p, wide); err != nil {
+			return err
+		}
+	}
+	if n := len(r.Paths) - len(paths); n > 0 {
+		fmt.Fprintf(c.Out, "\n-o wide shows the ways to the other replicas (%d), too.\n", n)
+	}
+	return nil
+}
+
+func b2i(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// printPath writes the steps of a path. Only if wide, it writes rules that accept or mark.
+func printPath(c *cli.Env, p trace.Path, wide bool) error {
+	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
+	var last trace.Step
+	for _, s := range p.Steps {
+		marks := strings.HasPrefix(s.Text, "mark ") || strings.HasPrefix(s.Text, "connection mark ")
+		if marks && !wide {
+			continue
+		}
+		text := s.Text
+		if s.Rule != "" && (wide || s.Text != "accepted") {
+			text += "  [" + s.Rule + "]"
+		}
+		node, where := s.Node, s.Where
+		if last.Node == node {
+			if node = ""; last.Where == where {
+				where = ""
+			}
+		}
+		last = s
+		fmt.Fprintln(w, strings.Join([]string{node, where, s.At, text}, "\t"))
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	for _, d := range p.Doubts {
+		fmt.Fprintln(c.Out, "this rule may drop it, which can't be told: "+d)
+	}
+	return nil
+}

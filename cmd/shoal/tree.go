@@ -1,0 +1,76 @@
+package main
+
+import (
+	"cmp"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/clustercmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/imagecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/inspectcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/agentcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/cnicmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/snapshotcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logscmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/mancmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/networkcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/nodecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/secretcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/servicecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/stackcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/uicmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/volumecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/watchcmd"
+)
+
+// rootCmd returns the tree of all commands.
+func rootCmd(c *cli.Env) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "shoal",
+		Short: "Run services across Linux machines, with overlay networks, virtual IPs and DNS",
+		Long: `Shoal runs services across Linux machines, with overlay networks, load-balanced virtual
+IPs and built-in DNS. Its commands follow Docker Swarm.`,
+		Example: `  shoal init --advertise-addr 192.0.2.1      # on the first machine
+  shoal join --token SHOAL-1-… 192.0.2.1     # on the others: the command that init printed
+  shoal net create app
+  shoal svc create --name web --replicas 3 --network app nginx
+  shoal run --rm --network app curlimages/curl http://web/`,
+		Version:       versionString(),
+		SilenceUsage:  true,
+		SilenceErrors: true,
+		Args:          cli.UnknownSubcommand,
+
+		SuggestionsMinimumDistance: 2,
+		// Without it cobra shows the help and succeeds, whatever is asked for.
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	root.PersistentFlags().StringVar(&c.Socket, "socket", cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket), "unix socket of the agent (or set $SHOAL_SOCKET)")
+	root.SetFlagErrorFunc(cli.FlagError)
+	net := networkcmd.New(c)
+	net.AddCommand(cnicmd.New(c))
+	root.AddCommand(agentcmd.New(c), labcmd.New(c), snapshotcmd.New(c))
+	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
+	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))
+	root.AddCommand(slices.Concat(
+		clustercmd.Commands(c, agent.OwnAddr), taskcmd.Commands(c), imagecmd.Commands(c),
+		secretcmd.Commands(c), stackcmd.Commands(c), watchcmd.Commands(c),
+	)...)
+	finish(root)
+	return root
+}
+
+// commandTree returns the root of all commands, with their input and output.
+func commandTree(in io.Reader, out, errOut io.Writer) *cobra.Command {
+	root := rootCmd(&cli.Env{In: in, Out: out, Err: errOut, Version: versionString()})
+	root.SetIn(in)
+	root.SetOut(out)
+	root.SetErr(errOut)
+	return root
+}
