@@ -95,8 +95,9 @@ scale: ## 1,000 agents with 10,000 services on this machine; writes their part o
 	@scripts/setup demo
 	@scripts/bench fleet
 
-generate: ## code from the .proto files
+generate: ## code from the .proto files, and docs/commands.md from the help texts
 	go run ./internal/tools/genproto api shoal/v1/shoal.proto
+	go test -count 1 ./cmd/shoal -run '^TestReference$$' -write-reference
 
 ebpf: ## the program of fastpath/tc from its C source
 	@scripts/setup ebpf

@@ -36,8 +36,8 @@ func TestDocs(t *testing.T) {
 	if len(pages) < 20 {
 		t.Fatalf("found %d pages, want all of docs/", len(pages))
 	}
-	d := docs{pages: pages, flags: map[string]bool{}}
-	d.collect(commandTree(nil, nil, nil))
+	d := docs{pages: pages, flags: map[string]bool{}, root: commandTree(nil, nil, nil)}
+	d.collect(d.root)
 	makefile, err := os.ReadFile(repo + "Makefile")
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestDocs(t *testing.T) {
 		prose := d.block(text, func(line string) {
 			for _, c := range shoalCommands(line) {
 				commands++
-				if err := try(c); err != nil {
+				if err := try(d.root, c); err != nil {
 					fail("%s: %v", line, err)
 				}
 			}
@@ -79,6 +79,7 @@ func cmpErr(err, or error) error {
 }
 
 type docs struct {
+	root     *cobra.Command
 	pages    map[string]string
 	flags    map[string]bool // of any command, with their dashes
 	makefile string
@@ -179,7 +180,7 @@ func (d *docs) span(s string, fail func(string, ...any)) int {
 	switch {
 	case strings.HasPrefix(s, "shoal "):
 		// A sentence may name a flag without its value.
-		if err := try(strings.Fields(s)[1:]); err != nil && !strings.HasPrefix(err.Error(), "flag needs an argument") {
+		if err := try(d.root, strings.Fields(s)[1:]); err != nil && !strings.HasPrefix(err.Error(), "flag needs an argument") {
 			fail("`%s`: %v", s, err)
 		}
 		return 1
@@ -266,9 +267,8 @@ func shellWords(line string) []string {
 }
 
 // try parses a command of shoal without running it. An argument "…" stands for more.
-func try(args []string) error {
+func try(root *cobra.Command, args []string) error {
 	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "…" })
-	root := commandTree(nil, nil, nil)
 	if len(args) == 0 {
 		return nil
 	}
