@@ -83,7 +83,7 @@ func TestDockerLines(t *testing.T) {
 		"swarm join-token --rotate worker":             "'shoal token show worker'",
 		"swarm ca --rotate":                            "'shoal ca rotate'",
 		"compose up -d":                                "'shoal stack deploy'",
-		"pause c1":                                     "'shoal kill -s STOP TASK'",
+		"pause c1":                                     "'docker pause' with DOCKER_HOST=unix:///run/shoal/docker.sock",
 		"container restart -t 3 c1":                    "'shoal restart'",
 		"frobnicate --x":                               `unknown command "shoal frobnicate"`,
 		"net frobnicate --x y":                         `unknown command "shoal net frobnicate"`,

@@ -5,6 +5,15 @@ import (
 	"strings"
 )
 
+const (
+	// atSocket ends the hints of the commands that package docker/api serves.
+	atSocket = " with DOCKER_HOST=unix:///run/shoal/docker.sock"
+
+	otherTool = "use Docker or another tool for this; 'shoal image' has ls, pull, load, save, inspect, rm and prune"
+	prune     = "'shoal ps -a --filter status=exited -q' lists what has ended, 'shoal rm TASK...' removes it; " +
+		"or use 'docker container prune'" + atSocket
+)
+
 // A Hint says what Shoal has instead of a command of Docker.
 type Hint struct{ Docker, Instead string }
 
@@ -43,26 +52,27 @@ var Commands = []Hint{
 	{"container kill", "use 'shoal kill'"},
 	{"container top", "use 'shoal top'"},
 	{"container attach", "use 'shoal attach'"},
-	{"container prune", "'shoal ps -a --filter status=exited -q' lists what has ended, 'shoal rm TASK...' removes it"},
-	{"prune", "'shoal ps -a --filter status=exited -q' lists what has ended, 'shoal rm TASK...' removes it"},
-	{"create", "'shoal run -d' makes a task and starts it, 'shoal svc create' makes a service"},
-	{"pause", "use 'shoal kill -s STOP TASK', of a task of one process"},
-	{"unpause", "use 'shoal kill -s CONT TASK'"},
-	{"update", "'shoal svc update' changes a service; a task stays as it was made"},
-	{"diff", "a task works on the node's own files: there is nothing to compare"},
-	{"commit", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"export", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
+	{"container prune", prune},
+	{"prune", prune},
+	{"create", "'shoal run -d' makes a task and starts it, 'shoal svc create' makes a service; " +
+		"or use 'docker create'" + atSocket},
+	{"pause", "use 'docker pause'" + atSocket},
+	{"unpause", "use 'docker unpause'" + atSocket},
+	{"update", "'shoal svc update' changes a service; for a single task use 'docker update'" + atSocket},
+	{"diff", "use 'docker diff'" + atSocket},
+	{"commit", "use 'docker commit'" + atSocket},
+	{"export", "use 'docker export'" + atSocket},
 
-	{"build", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"builder", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"buildx", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"push", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"history", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"tag", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"manifest", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"trust", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"scout", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
-	{"search", "images are made and pushed with docker or another tool; 'shoal image' has ls, pull, load, save, inspect, rm and prune"},
+	{"build", otherTool},
+	{"builder", otherTool},
+	{"buildx", otherTool},
+	{"push", "use 'docker push'" + atSocket},
+	{"history", "use 'docker history'" + atSocket},
+	{"tag", "use 'docker tag'" + atSocket},
+	{"manifest", otherTool},
+	{"trust", otherTool},
+	{"scout", otherTool},
+	{"search", otherTool},
 
 	{"plugin", "there are no plugins"},
 	{"checkpoint", "there are no checkpoints"},
@@ -71,8 +81,9 @@ var Commands = []Hint{
 	{"system", "use 'shoal info', 'shoal events' and 'shoal doctor'"},
 	{"system info", "use 'shoal info'"},
 	{"system events", "use 'shoal events'"},
-	{"system prune", "use 'shoal net prune' for networks, 'shoal rm TASK...' for tasks that have ended"},
-	{"system df", "see 'shoal image ls' and 'shoal volume ls' of each node"},
+	{"system prune", "use 'shoal net prune', 'shoal image prune' and 'shoal volume prune', " +
+		"or 'docker system prune'" + atSocket},
+	{"system df", "see 'shoal image ls' and 'shoal volume ls' of each node, or use 'docker system df'" + atSocket},
 }
 
 // plainVerbs are other spellings of Docker's verbs.

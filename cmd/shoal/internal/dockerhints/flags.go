@@ -60,7 +60,7 @@ var RunFlags = map[string]string{
 	"oom-kill-disable":      "a task that is out of memory is ended; '--oom-score-adj' says who is first",
 	"runtime":               "containers are run by runc",
 	"storage-opt":           "files are kept by containerd's snapshotter: use volumes",
-	"use-api-socket":        "tasks can't reach the agent",
+	"use-api-socket":        "use '--volume /run/shoal/docker.sock:/var/run/docker.sock'",
 	"volume-driver":         "volumes are directories of a node, made by '--volume NAME:PATH'",
 }
 
