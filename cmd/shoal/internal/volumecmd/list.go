@@ -41,14 +41,7 @@ func listCopies(ctx context.Context, c *cli.Env, quiet bool) error {
 			fmt.Fprintln(c.Out, v.Name)
 		}
 	}
-	switch {
-	case quiet:
-	case c.Output == "json":
-		return c.JSON(all)
-	default:
-		c.Table(rows)
-	}
-	return nil
+	return printList(c, quiet, rows, all)
 }
 
 func copyNote(v *shoalv1.VolumeCopy, known *shoalv1.ListVolumesResponse) string {
@@ -100,18 +93,23 @@ func volumeLs(c *cli.Env) *cobra.Command {
 				rows = append(rows, []string{"local", v.Name, used})
 				all = append(all, toVolumeRow(v, resp.Node))
 			}
-			switch {
-			case quiet:
-			case c.Output == "json":
-				return c.JSON(all)
-			default:
-				c.Table(rows)
-			}
-			return nil
+			return printList(c, quiet, rows, all)
 		}}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "only display names")
 	cmd.Flags().BoolVar(&allNodes, "all-nodes", false, "list the named volumes of all nodes, and the services that write to them")
 	c.OutputFlag(cmd, "json")
 	c.OnNode(cmd, &node)
 	return cmd
+}
+
+// printList prints volumes as a table or as JSON. With quiet it prints nothing: the caller has printed the names.
+func printList(c *cli.Env, quiet bool, rows [][]string, all any) error {
+	switch {
+	case quiet:
+	case c.Output == "json":
+		return c.JSON(all)
+	default:
+		c.Table(rows)
+	}
+	return nil
 }
