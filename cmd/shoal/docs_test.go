@@ -101,6 +101,7 @@ var (
 	fence    = regexp.MustCompile(`^\s*` + "```")
 	makeGoal = regexp.MustCompile(`(?:^|[\s(&;])make (?:-s )?([a-z][a-z0-9-]*)`)
 	wholeArg = regexp.MustCompile(`^--[a-z][a-z-]+`)
+	goName   = regexp.MustCompile(`(\.[A-Z]\w*)+$`) // after the path of a package
 )
 
 // block passes on the lines of code blocks, with those that end in \ joined, and
@@ -191,7 +192,7 @@ func (d *docs) span(s string, fail func(string, ...any)) int {
 			fail("`%s`: no command has this flag", s)
 		}
 	case strings.Contains(s, "/") && !strings.ContainsAny(s, " *…<>{") && slices.Contains(trees, top):
-		if _, err := os.Stat(repo + s); err != nil {
+		if _, err := os.Stat(repo + goName.ReplaceAllString(s, "")); err != nil {
 			fail("`%s` is not in the repository", s)
 		}
 	}
