@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/defaults"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/policy"
@@ -32,15 +33,15 @@ import (
 // Default ports. 2377 and 7946 are Docker Swarm's (its users' firewalls know
 // them), 4789 is VXLAN's (RFC 7348, section 5).
 const (
-	DefaultControlPort  = 2377
+	DefaultControlPort  = defaults.ControlPort
 	DefaultGossipPort   = 7946
-	DefaultDataPathPort = 4789
+	DefaultDataPathPort = defaults.DataPathPort
 )
 
 // Defaults of address allocation, Docker Swarm's own.
 const (
-	DefaultPool       = "10.0.0.0/8"
-	DefaultSubnetSize = 24
+	DefaultPool       = defaults.Pool
+	DefaultSubnetSize = defaults.SubnetSize
 )
 
 // DefaultSocketGroup is made by the packages.

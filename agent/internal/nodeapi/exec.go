@@ -17,12 +17,13 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // ExitHeader is the header of an error of Exec that has the exit status of a program that did not start.
-const ExitHeader = "Shoal-Exit-Status"
+const ExitHeader = peer.ExitHeader
 
 // Exec runs a command inside a task.
 func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
