@@ -30,7 +30,8 @@ func main() {
 	if handled, code := attached.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
-	if handled, code := cni.Dispatch(os.Args, version, cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)); handled {
+	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)
+	if handled, code := cni.Dispatch(os.Args, versionString(), socket); handled {
 		os.Exit(code)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
