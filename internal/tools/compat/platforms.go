@@ -3,13 +3,24 @@ package main
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 )
 
-// portable are the packages that build for macOS and Windows: those for programs, and those that did in a release.
-var portable = []string{
+// portable are the packages that build for macOS and Windows: those for programs, those that did in a release,
+// and the commands that only talk to an agent.
+var portable = append([]string{
 	"./client", "./api/...", "./spec",
 	"./gossip/gossiptest", "./reconcile/...", "./requests", "./ui/uitest",
+}, commands()...)
+
+// commands returns the directories of the commands, without those below linux.
+func commands() []string {
+	dirs, _ := filepath.Glob("cmd/shoal/internal/*cmd") // fails only for a bad pattern
+	for i, dir := range dirs {
+		dirs[i] = "./" + dir
+	}
+	return dirs
 }
 
 // platforms has the packages that must build for each platform besides linux/amd64.
