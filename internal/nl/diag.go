@@ -39,6 +39,7 @@ type Sockets struct {
 // and protocol in one of some states, or the one with an ID.
 type diagRequest struct {
 	family, protocol uint8
+	extensions       uint8  // bit n-1: the answers have attribute n
 	states           uint32 // bit n: state n
 	id               []byte // struct inet_diag_sockid
 }
@@ -49,7 +50,7 @@ func (r diagRequest) Len() int { return sizeofDiagRequest }
 
 func (r diagRequest) Serialize() []byte {
 	b := make([]byte, sizeofDiagRequest)
-	b[0], b[1] = r.family, r.protocol
+	b[0], b[1], b[2] = r.family, r.protocol, r.extensions
 	binary.NativeEndian.PutUint32(b[4:], r.states)
 	copy(b[8:], r.id)
 	return b
@@ -116,7 +117,7 @@ func (d *Diag) ServesTCP() (bool, error) {
 			return false, err
 		}
 		if i := slices.IndexFunc(as, fromElsewhere); i >= 0 {
-			d.heard = &diagRequest{r.family, r.protocol, r.states, listener(as[i])}
+			d.heard = &diagRequest{family: r.family, protocol: r.protocol, states: r.states, id: listener(as[i])}
 			return true, nil
 		}
 	}
@@ -176,9 +177,17 @@ func clientPorts() (first, last uint16) {
 }
 
 var (
-	tcpListening = []diagRequest{{unix.AF_INET, unix.IPPROTO_TCP, 1 << tcpListen, nil}, {unix.AF_INET6, unix.IPPROTO_TCP, 1 << tcpListen, nil}}
-	udpBound     = []diagRequest{{unix.AF_INET, unix.IPPROTO_UDP, 1 << tcpClose, nil}, {unix.AF_INET6, unix.IPPROTO_UDP, 1 << tcpClose, nil}}
+	tcpListening = inBothFamilies(unix.IPPROTO_TCP, 1<<tcpListen)
+	udpBound     = inBothFamilies(unix.IPPROTO_UDP, 1<<tcpClose)
 )
+
+// inBothFamilies returns the requests for a protocol's sockets in some states, of IPv4 and of IPv6.
+func inBothFamilies(protocol uint8, states uint32) []diagRequest {
+	return []diagRequest{
+		{family: unix.AF_INET, protocol: protocol, states: states},
+		{family: unix.AF_INET6, protocol: protocol, states: states},
+	}
+}
 
 // sources lists the local addresses of the sockets that a request is about, by a socket
 // that is there or, with nil, by one in the calling thread's namespace.

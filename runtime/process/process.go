@@ -569,6 +569,9 @@ func (r *Runtime) Stop(ctx context.Context, id, signal string, grace time.Durati
 		return nil
 	}
 	r.thaw(id)
+	if sig != syscall.SIGKILL {
+		r.awaitFirstRequests(ctx, id, grace)
+	}
 	if _, x, err := r.box(id); err != nil {
 		return err
 	} else if x != nil {
