@@ -15,6 +15,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -67,6 +68,7 @@ func fill(t *testing.T, n *simNode, from, to int) {
 // TestCatchUp: a manager that was away gets 12 configs of 1,000 KB at 40 Mbit/s, which
 // takes as long as 30 at 100 Mbit/s, and longer than one request of raft's may.
 func TestCatchUp(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	a := firstManager(t)
 	b, c := currentNode(t, "node2"), currentNode(t, "node3")

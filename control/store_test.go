@@ -17,6 +17,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -76,6 +77,7 @@ func voters(t *testing.T, l *simNode) []string {
 // one of them loses its store and the other is gone, in every way that a store is
 // lost; and the one that lost it is a voter again, by the leader.
 func TestLostStoreDoesNotVote(t *testing.T) {
+	slowtest.Skip(t)
 	t.Parallel()
 	nodes := newCluster(t, 3)
 	l := leader(t, nodes)

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -41,6 +42,15 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Exit(code)
+}
+
+// inVirtualTime runs a test with a clock that advances only while all its goroutines wait. Its waits then take no
+// time, and a busy machine makes no timer expire.
+func inVirtualTime(t *testing.T, test func(*testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // for memberlist's last goroutines
+		test(t)
+	})
 }
 
 // tb is what testing.T and rapid.T have in common.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -66,7 +67,9 @@ func (c *cluster) expect(i int, state string, endpoints int) func() string {
 	}
 }
 
-func TestChangeIsKnownInMilliseconds(t *testing.T) {
+func TestChangeIsKnownInMilliseconds(t *testing.T) { inVirtualTime(t, testChangeIsKnownInMilliseconds) }
+
+func testChangeIsKnownInMilliseconds(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(10)
 	var all []time.Duration
@@ -88,7 +91,9 @@ func TestChangeIsKnownInMilliseconds(t *testing.T) {
 	}
 }
 
-func TestLossAndReorder(t *testing.T) {
+func TestLossAndReorder(t *testing.T) { inVirtualTime(t, testLossAndReorder) }
+
+func testLossAndReorder(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(6)
 	c.net.SetLoss(0.3)
@@ -145,7 +150,9 @@ func TestBigTable(t *testing.T) {
 	c.eventually(20*time.Second, "4990 withdrawn", c.agreed)
 }
 
-func TestPartitionAndHeal(t *testing.T) {
+func TestPartitionAndHeal(t *testing.T) { inVirtualTime(t, testPartitionAndHeal) }
+
+func testPartitionAndHeal(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(5)
 	c.net.Partition(addrs(1, 2), addrs(3, 4, 5))
@@ -170,10 +177,9 @@ func TestPartitionAndHeal(t *testing.T) {
 }
 
 // memberlist forgets the dead after GossipToTheDeadTime; we must not.
-func TestHealAfterMemberlistForgot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 40 s")
-	}
+func TestHealAfterMemberlistForgot(t *testing.T) { inVirtualTime(t, testHealAfterMemberlistForgot) }
+
+func testHealAfterMemberlistForgot(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	c.net.Partition(addrs(1))
@@ -194,7 +200,9 @@ func TestSuspectIsFastAndKeepsEndpoints(t *testing.T) {
 	c.eventually(5*time.Second, "alive again", c.agreed)
 }
 
-func TestDeadThenBackRestoresAll(t *testing.T) {
+func TestDeadThenBackRestoresAll(t *testing.T) { inVirtualTime(t, testDeadThenBackRestoresAll) }
+
+func testDeadThenBackRestoresAll(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.net.Partition(addrs(4))
@@ -205,7 +213,9 @@ func TestDeadThenBackRestoresAll(t *testing.T) {
 
 // Deaths of many at once are found side by side, by one survivor as well: the last of
 // them not long after the first.
-func TestManyDieAtOnce(t *testing.T) {
+func TestManyDieAtOnce(t *testing.T) { inVirtualTime(t, testManyDieAtOnce) }
+
+func testManyDieAtOnce(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(8)
 	n := c.node(1)
@@ -238,7 +248,9 @@ func TestManyDieAtOnce(t *testing.T) {
 
 // A node that one other does not reach is accused by it once, and says itself that it is
 // there, by way of the rest.
-func TestAccusedByOne(t *testing.T) {
+func TestAccusedByOne(t *testing.T) { inVirtualTime(t, testAccusedByOne) }
+
+func testAccusedByOne(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.net.Cut(nodeAddr(1), nodeAddr(4))
@@ -266,7 +278,9 @@ func TestAccusedByOne(t *testing.T) {
 
 // memberlist's verdict alone does not take a node's endpoints away while it
 // answers.
-func TestDeadButAnsweringIsHeld(t *testing.T) {
+func TestDeadButAnsweringIsHeld(t *testing.T) { inVirtualTime(t, testDeadButAnsweringIsHeld) }
+
+func testDeadButAnsweringIsHeld(t *testing.T) {
 	c := newCluster(t, Tuning{RejoinInterval: time.Hour})
 	c.grow(3)
 	n := c.node(1)
@@ -305,6 +319,10 @@ func TestDeadButAnsweringIsHeld(t *testing.T) {
 // A node whose machine is there without its agent keeps its endpoints, as
 // suspect, until the machine is gone, the agent is back, or its time is up.
 func TestAnAgentWithoutWhichTheMachineGoesOn(t *testing.T) {
+	inVirtualTime(t, testAnAgentWithoutWhichTheMachineGoesOn)
+}
+
+func testAnAgentWithoutWhichTheMachineGoesOn(t *testing.T) {
 	var there atomic.Bool
 	there.Store(true)
 	for _, tc := range []struct {
@@ -366,7 +384,9 @@ func TestAnAgentWithoutWhichTheMachineGoesOn(t *testing.T) {
 }
 
 // A machine that misses a look, or all but one in a row, is not dead for that: it is busy.
-func TestAMachineThatMissesALook(t *testing.T) {
+func TestAMachineThatMissesALook(t *testing.T) { inVirtualTime(t, testAMachineThatMissesALook) }
+
+func testAMachineThatMissesALook(t *testing.T) {
 	c := newCluster(t, Tuning{OrphanAge: time.Hour})
 	var looks atomic.Int64
 	c.present = func(_ context.Context, a netip.AddrPort) bool {
@@ -459,7 +479,9 @@ func TestEpochLost(t *testing.T) {
 
 // The disk was lost, and the new process is at the same epoch, with less metadata
 // signed than the one before: to the others all that it says of itself is old.
-func TestMetadataLost(t *testing.T) {
+func TestMetadataLost(t *testing.T) { inVirtualTime(t, testMetadataLost) }
+
+func testMetadataLost(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	n := c.node(2)
@@ -529,7 +551,9 @@ func TestEpochLostAndOvertaken(t *testing.T) {
 	c.eventually(20*time.Second, "all of it is asked for", c.agreed)
 }
 
-func TestAddressChange(t *testing.T) {
+func TestAddressChange(t *testing.T) { inVirtualTime(t, testAddressChange) }
+
+func testAddressChange(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.kill(2)
@@ -582,7 +606,9 @@ func TestLeave(t *testing.T) {
 	c.eventually(10*time.Second, "back", c.agreed)
 }
 
-func TestForget(t *testing.T) {
+func TestForget(t *testing.T) { inVirtualTime(t, testForget) }
+
+func testForget(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.kill(4)
@@ -602,7 +628,9 @@ func TestForget(t *testing.T) {
 	}
 }
 
-func TestForgetOneThatStillTalks(t *testing.T) {
+func TestForgetOneThatStillTalks(t *testing.T) { inVirtualTime(t, testForgetOneThatStillTalks) }
+
+func testForgetOneThatStillTalks(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	for _, n := range c.all() {
@@ -735,7 +763,9 @@ func TestBarrierAlone(t *testing.T) {
 	}
 }
 
-func TestSynced(t *testing.T) {
+func TestSynced(t *testing.T) { inVirtualTime(t, testSynced) }
+
+func testSynced(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	n := c.start(1)
 	if n.Snapshot().Synced {
@@ -887,9 +917,7 @@ func TestMalformedIsCountedAndDropped(t *testing.T) {
 // With every processor busy for seconds, under the race detector, nobody is
 // declared dead.
 func TestNoFalseDeathOnABusyMachine(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 10 s")
-	}
+	slowtest.Skip(t)
 	c := newCluster(t, Tuning{})
 	var dead atomic.Int64
 	c.log = slog.New(deathCounter{slog.DiscardHandler, &dead})
@@ -944,9 +972,7 @@ func (d deathCounter) Handle(_ context.Context, r slog.Record) error {
 }
 
 func Test25Nodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 15 s")
-	}
+	slowtest.Skip(t)
 	// Each pings all others: with the usual intervals the detectors of 25 nodes
 	// alone are more than one processor does under the race detector.
 	c := newCluster(t, Tuning{PingInterval: time.Second, ProbeInterval: 2 * time.Second, ProbeTimeout: 900 * time.Millisecond})
@@ -980,7 +1006,9 @@ func Test25Nodes(t *testing.T) {
 }
 
 // Beyond DirectPeers changes reach the rest by rumour and digest.
-func TestMoreThanDirectPeers(t *testing.T) {
+func TestMoreThanDirectPeers(t *testing.T) { inVirtualTime(t, testMoreThanDirectPeers) }
+
+func testMoreThanDirectPeers(t *testing.T) {
 	c := newCluster(t, Tuning{DirectPeers: 2})
 	c.grow(9)
 	var all []time.Duration

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -22,6 +23,7 @@ import (
 // which they would starve tells the same. SHOAL_GOSSIP_NODES=1000 asks for as many: half
 // an hour.
 func TestManyNodes(t *testing.T) {
+	slowtest.Skip(t)
 	nodes := 40
 	if s := os.Getenv("SHOAL_GOSSIP_NODES"); s != "" {
 		var err error

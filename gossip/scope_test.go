@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -325,6 +326,7 @@ func TestWholeRecordReplacesAShareOfALostDisk(t *testing.T) {
 
 // TestScopedViewsBecomeRight runs random changes and faults. SHOAL_GOSSIP_SEEDS asks for more runs.
 func TestScopedViewsBecomeRight(t *testing.T) {
+	slowtest.Skip(t)
 	seeds, _ := strconv.Atoi(os.Getenv("SHOAL_GOSSIP_SEEDS"))
 	for seed := range max(seeds, 4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -268,7 +268,9 @@ func TestWithANodesKeysNobodySpeaksForAnother(t *testing.T) {
 
 // An accusation that can't be told from a true one is refuted, and meanwhile
 // those who hear the accused believe their own ears.
-func TestFalseAccusationsDoNotMatter(t *testing.T) {
+func TestFalseAccusationsDoNotMatter(t *testing.T) { inVirtualTime(t, testFalseAccusationsDoNotMatter) }
+
+func testFalseAccusationsDoNotMatter(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	a := c.attacker(t, 9)

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/ui/uitest"
 )
@@ -21,6 +22,7 @@ var markup = `"></script><img src=x onerror=alert(1)>` + strings.Repeat("W", 80)
 
 // TestBrowser looks at a large cluster in Chromium: see web/test/large.mjs.
 func TestBrowser(t *testing.T) {
+	slowtest.Skip(t)
 	f, s, b := serve(t)
 	argv := uitest.Command(t, "web", "large.mjs", "SHOAL_PAGE="+b.url+"/#code="+s.Code(), "SHOAL_MARKUP="+markup)
 	f.do(f.grow)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip/ipvs"
@@ -254,6 +255,7 @@ func TestLocalHasNoGap(t *testing.T) {
 // TestAnotherVersion: while an agent with other rules replaces what stands, of
 // each table on the way, no packet to a published port finds none.
 func TestAnotherVersion(t *testing.T) {
+	slowtest.Skip(t)
 	each(t, func(t *testing.T, l *lab) {
 		l.replicas(1, 2)
 		n := l.nodes[0]

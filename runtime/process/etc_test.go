@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/slowtest"
 	"github.com/shoalnet/shoal/runtime"
 )
 
@@ -80,6 +81,7 @@ func (f *fixture) own(k runtime.Task) string {
 // runs, at no moment, nor for one that starts later; and what the task does to its
 // own changes nothing for the node.
 func TestNodeReplacesItsFiles(t *testing.T) {
+	slowtest.Skip(t)
 	if !inMachine(t) {
 		return
 	}

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/slowtest"
 )
 
 func TestMain(m *testing.M) {
@@ -17,6 +19,7 @@ func TestMain(m *testing.M) {
 
 // TestSmallFleet runs all steps of "make scale". The run fails if a virtual IP stays wrong.
 func TestSmallFleet(t *testing.T) {
+	slowtest.Skip(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for a network namespace")
 	}
