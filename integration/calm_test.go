@@ -85,6 +85,7 @@ func brokenEngine(t *testing.T) (net.Listener, *atomic.Int64) {
 // TestAgentsStayCalm while more and more is unreachable. Where it can, each thing fails in both
 // ways: it keeps silent, and it refuses at once.
 func TestAgentsStayCalm(t *testing.T) {
+	long(t)
 	onlyNative(t)
 	t.Parallel()
 	const silentRegistry = silentAddr + ":5000"

@@ -21,6 +21,7 @@ import (
 // info, doctor, events, node ls and metrics: that it ends soon, has ended, was made by
 // another clock, and that the managers who renew it are not reached.
 func TestCertificateIsVisible(t *testing.T) {
+	long(t)
 	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itcert", lab.Options{Nodes: 2, Managers: 1})

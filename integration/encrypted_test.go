@@ -93,6 +93,24 @@ func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64)
 	return plain, vxlan, wireguard
 }
 
+// TestEncryptedTraffic is the short form of TestEncryptedNetwork: requests between two nodes are answered, and
+// the underlay sees only WireGuard.
+func TestEncryptedTraffic(t *testing.T) {
+	if !inVM {
+		t.Skip("needs WireGuard: runs in the guest")
+	}
+	s := own(t, "wg", lab.Options{Nodes: 2, Managers: 1})
+	plain, vxlan, wireguard := s.tap("Host: web", false)
+	s.ok("node1", "shoal net create --opt encrypted app")
+	s.whoami("web", 1, "--network app --constraint node.hostname==node2")
+	out := s.ok("node1", "shoal run --rm --node node1 --network app -- %s/load -n 10 -timeout %s http://web/",
+		bin, slow(2*time.Second))
+	s.fair("on an encrypted network", s.parseLoad(out), 1)
+	if p, v, w := plain.Load(), vxlan.Load(), wireguard.Load(); p+v > 0 || w == 0 {
+		t.Errorf("the underlay saw %d readable requests, %d packets of VXLAN and %d of WireGuard", p, v, w)
+	}
+}
+
 // TestEncryptedNetwork: nobody on the underlay can read a packet of an encrypted network, from
 // its creation on, while a node joins, keys are rotated, and agents and nodes die and come
 // back. Connections survive a rotation.

@@ -378,7 +378,6 @@ func TestDockerCompose(t *testing.T) {
 
 // TestDockerFirstPacket: a program's first request works, also on a network that is new on its node.
 func TestDockerFirstPacket(t *testing.T) {
-	long(t)
 	s, d := withEngine(t)
 	s.whoami("far", 1, "--network other --constraint node.name==node1")
 	for range 15 {

@@ -12,7 +12,7 @@ import (
 // and AppArmor.
 func TestContainersInGuest(t *testing.T) {
 	if !inVM {
-		t.Skip("needs the guest's kernel: runs in make test-vm")
+		t.Skip("needs the guest's kernel: runs in the guest")
 	}
 	if out, err := exec.Command("mount", "-t", "securityfs", "securityfs", "/sys/kernel/security").CombinedOutput(); err != nil {
 		t.Fatalf("mount securityfs: %v %s", err, out)

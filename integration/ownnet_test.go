@@ -114,21 +114,38 @@ func (s site) beyond(args ...string) {
 func TestOwnNetwork(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
+	s := ownNetworkLab(t, "on")
+	s.subtest("damage", site.damaged)
+	s.subtest("replica", site.ownReplica)
+	s.subtest("isolation", site.privilegedIsIsolated)
+	s.subtest("no IPv6", site.withoutIPv6)
+}
+
+// TestOwnNetworkPrograms runs real programs that change their network namespace.
+func TestOwnNetworkPrograms(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := ownNetworkLab(t, "onp")
+	s.subtest("openvpn", site.openVPN)
+	s.subtest("wireguard", site.wireGuard)
+	s.subtest("docker", site.dockerInside)
+	s.subtest("redirect", site.redirected)
+}
+
+func ownNetworkLab(t *testing.T, name string) site {
 	needContainers(t, "openvpn", "wireguard-go", "wg-quick", "iptables-nft", "iptables-legacy", "dockerd")
-	s := own(t, "on", lab.Options{Nodes: 2, Managers: 1, Containers: true})
+	s := own(t, name, lab.Options{Nodes: 2, Managers: 1, Containers: true})
 	s.ok("node1", "shoal image load -i %s", debian(t).archive(t, "debian:1"))
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create other")
 	s.whoami("web", 2, "--network app")
 	s.ok("node1", "shoal run -d --name plain --network app -- sleep 10000")
-	defer s.outside("8099")()
-	for _, c := range []struct {
-		name string
-		run  func(site)
-	}{{"openvpn", site.openVPN}, {"wireguard", site.wireGuard}, {"docker", site.dockerInside}, {"redirect", site.redirected},
-		{"damage", site.damaged}, {"replica", site.ownReplica}, {"isolation", site.privilegedIsIsolated}, {"no IPv6", site.withoutIPv6}} {
-		t.Run(c.name, func(t *testing.T) { c.run(site{t, s.Lab}) })
-	}
+	t.Cleanup(s.outside("8099"))
+	return s
+}
+
+func (s site) subtest(name string, run func(site)) {
+	s.T.Run(name, func(t *testing.T) { run(site{t, s.Lab}) })
 }
 
 // debianTask runs a container with this machine's programs on node1, until the test ends.

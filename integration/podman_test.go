@@ -99,7 +99,6 @@ func (p podman) must(line string, args ...any) string {
 
 // TestPodman: podman's containers are on Shoal's networks, with the options that its users know.
 func TestPodman(t *testing.T) {
-	long(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create --subnet 10.92.0.0/24 app")
 	s.ok("node1", "shoal net create other")
@@ -171,7 +170,6 @@ func TestPodman(t *testing.T) {
 
 // TestCNITool: CNI's own tool is content with the plugin.
 func TestCNITool(t *testing.T) {
-	long(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c --network app -- sleep 1000")

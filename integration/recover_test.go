@@ -17,7 +17,6 @@ import (
 // is left makes the cluster anew, the worker follows it, and the lost ones are out,
 // also when both of them come back, which is a majority of what they know.
 func TestForceNewCluster(t *testing.T) {
-	long(t)
 	onlyNative(t)
 	t.Parallel()
 	s := own(t, "anew", lab.Options{Nodes: 4, Managers: 3})
