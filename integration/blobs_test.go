@@ -18,7 +18,7 @@ import (
 func TestSecretsAndConfigs(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
-	s := own(t, "sec", lab.Options{Nodes: 2, Managers: 1})
+	s := own(t, "sec", withRaceDetector(t, lab.Options{Nodes: 2, Managers: 1}))
 	s.ok("node1", "shoal net create app")
 	const one, two = "correct-horse-battery", "staple-two"
 	put := func(kind, name, data string) {

@@ -17,7 +17,7 @@ import (
 func TestDoctor(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
-	s := own(t, "itdoc", lab.Options{Nodes: 2})
+	s := own(t, "itdoc", withRaceDetector(t, lab.Options{Nodes: 2}))
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create -q --name web --mode global --network app -- %s/whoami", bin)
 	first := func(node, want string) string {

@@ -159,6 +159,7 @@ func up(t *testing.T, o lab.Options) site {
 	}
 	s := site{t, l}
 	t.Cleanup(s.explain)
+	t.Cleanup(s.failOnRaces)
 	return s
 }
 
@@ -235,6 +236,7 @@ func shared(t *testing.T) site {
 	s := site{t, l}
 	t.Cleanup(s.reset)
 	t.Cleanup(s.explain)
+	t.Cleanup(s.failOnRaces)
 	return s
 }
 

@@ -11,7 +11,7 @@ import (
 func TestImagesWithoutRegistry(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
-	s := own(t, "lend", lab.Options{Nodes: 3, Managers: 1, Containers: true})
+	s := own(t, "lend", withRaceDetector(t, lab.Options{Nodes: 3, Managers: 1, Containers: true}))
 	one, two := web(t, "amd64", "one").archive(t, "localhost:5000/web:1"), web(t, "amd64", "two").archive(t, "localhost:5000/web:1")
 	s.ok("node1", "shoal image load -i %s", one)
 	s.ok("node1", "shoal net create app")

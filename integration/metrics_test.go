@@ -40,7 +40,7 @@ func TestMetrics(t *testing.T) {
 	t.Parallel()
 	promtool(t, "", "check", "config", "prometheus.yml")
 	promtool(t, "", "test", "rules", "alerts_test.yml")
-	s := own(t, "met", lab.Options{AgentArgs: []string{"--metrics-addr", ":9947"}})
+	s := own(t, "met", withRaceDetector(t, lab.Options{AgentArgs: []string{"--metrics-addr", ":9947"}}))
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create -q --name web --replicas 3 --network app -- %s", filepath.Join(bin, "whoami"))
 	dir := t.TempDir()

@@ -667,7 +667,7 @@ func missing(a, b string) (out []string) {
 func TestPartition(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
-	s := own(t, "itpart", labOptions())
+	s := own(t, "itpart", withRaceDetector(t, labOptions()))
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
 	s.clients("app")
@@ -729,7 +729,7 @@ func (s site) leader() string {
 func TestALeaderDies(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
-	s := own(t, "itlead", labOptions())
+	s := own(t, "itlead", withRaceDetector(t, labOptions()))
 	s.whoami("web", 2, "")
 	leader := s.leader()
 	if err := s.Kill(t.Context(), leader); err != nil {
@@ -752,7 +752,7 @@ func TestALeaderDies(t *testing.T) {
 func TestLeave(t *testing.T) {
 	onlyNative(t)
 	t.Parallel()
-	s := own(t, "itleave", labOptions())
+	s := own(t, "itleave", withRaceDetector(t, labOptions()))
 	s.ok("node3", "ip link add keep0 type veth peer name keep1")
 	s.ok("node3", "nft add table ip keep")
 	before := s.ok("node3", "ip -o link") + s.ok("node3", "nft list ruleset")
