@@ -4,19 +4,20 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 GO_SOURCES := $(shell find . -name '*.go' -not -path './bin/*') $(wildcard ui/dist/*) go.mod go.sum
-COUNTS := bin/test-counts
-UNIT := $(shell go list ./... 2>/dev/null | grep -v -e /integration$$)
-VM_TESTS := vip/ipvs integration
 
+.PHONY: test-all test-lint test-compat test-unit-long test-vm-long
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
 
 build: bin/shoal bin/whoami bin/load ## build bin/shoal and the demo's tools
 
 bin/shoal: $(GO_SOURCES)
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $@ ./cmd/shoal
+
+bin/race/shoal: $(GO_SOURCES)
+	go build -race -ldflags '$(LDFLAGS)' -o $@ ./cmd/shoal
 
 bin/whoami bin/load: bin/%: $(GO_SOURCES)
 	CGO_ENABLED=0 go build -trimpath -o $@ ./internal/tools/$*
@@ -38,20 +39,35 @@ kind: build deb ## three nodes in containers, and the demo on them
 setup: ## install the Debian packages that are missing
 	@scripts/setup
 
-test: ## everything: vet, unit, real kernel, virtual machine; one summary
+test: ## a short test of each feature: vet, end to end, unit, virtual machine; one summary
 	@scripts/test
 
-test-vet: ## gofmt, go vet, staticcheck; golangci-lint for changed lines
+test-all: ## every suite; fails if a test ran in none
+	@scripts/test all
+
+test-vet: ## gofmt, go vet, TypeScript's checks
 	@scripts/test vet
+
+test-lint: ## staticcheck; golangci-lint for changed lines
+	@scripts/test lint
+
+test-compat: ## exported Go names are those of the released versions; client builds for macOS and Windows
+	@scripts/test compat
 
 test-unit: ## packages' own tests, with -race; real-kernel ones need root
 	@scripts/test unit
+
+test-unit-long: ## the same with the slow ones
+	@scripts/test unit-long
 
 test-e2e: ## the built binary on several nodes
 	@scripts/test e2e
 
 test-vm: ## what needs IPVS, in a QEMU guest
 	@scripts/test vm
+
+test-vm-long: ## the guest's slow tests: encrypted clusters, published ports with IPVS, limits
+	@scripts/test vm-long
 
 test-kernels: ## the data path on Debian's Linux 6.1 and 6.12, over virtio-net (KERNELS=6.12: only this one)
 	@scripts/test kernels

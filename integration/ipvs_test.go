@@ -22,7 +22,7 @@ import (
 // balances the requests from outside to the published port.
 func TestIPVSUnderLoad(t *testing.T) {
 	if !inVM {
-		t.Skip("needs the guest's kernel: runs in make test-vm")
+		t.Skip("needs the guest's kernel: runs in the guest")
 	}
 	// With the whole fast path, sockets would balance.
 	s := own(t, "ipvs", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=network"}})

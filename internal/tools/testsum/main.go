@@ -1,15 +1,17 @@
-// Testsum reads "go test -json" on standard input, prints what failed in full
-// a line per package and one for each of the slowest tests, and adds its counts to
-// a file, so that several runs end in one summary:
+// Testsum reads "go test -json" on standard input. It prints what failed in full, a line for each package, and
+// one for each of the slowest tests. It adds its result to a file, so that several runs end in one summary:
 //
-//	go test -json ./... | testsum -counts FILE -label unit
-//	testsum -counts FILE -total
+//	go test -json ./... | testsum -results FILE -label unit
+//	testsum -results FILE -label gofmt -status 0
+//	testsum -results FILE -total
 //
-// It exits with 1 when a test or a build failed.
+// It exits with 1 when a test or a build failed, or when no test ran. With SHOAL_TEST_STRICT set, a skip that
+// skips.go doesn't list is a failure.
 package main
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"flag"
@@ -36,43 +38,61 @@ const (
 // CI keeps only the end.
 const repeated = 6
 
-type counts struct{ Passed, Failed, Skipped int }
+const module = "github.com/shoalnet/shoal/"
+
+// rules say what fails a run, besides a failed test.
+type rules struct {
+	strict bool     // a skip that isn't listed
+	want   []string // one of these tests didn't run
+}
 
 func main() {
-	file := flag.String("counts", "", "file of counts, added to")
-	label := flag.String("label", "", "what this run is, for the summary")
-	total := flag.Bool("total", false, "print the summary of the file instead")
+	file := flag.String("results", "", "the file that collects the results")
+	label := flag.String("label", "", "the suite that this run belongs to")
+	want := flag.String("want", "", "tests that must run, separated by spaces")
+	status := flag.Int("status", -1, "record this exit status of a check, and read nothing")
+	total := flag.Bool("total", false, "print the summary of the file, and read nothing")
+	complete := flag.Bool("complete", false, "with -total: each skipped test must have run in another suite")
 	flag.Parse()
+
+	var ok bool
+	var err error
 	if *total {
-		os.Exit(summary(*file))
-	}
-	c := read(os.Stdin, *label)
-	if *file != "" {
-		f, err := os.OpenFile(*file, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
-		if err == nil {
-			_, err = fmt.Fprintf(f, "%s %d %d %d\n", strings.ReplaceAll(*label, " ", "-"), c.Passed, c.Failed, c.Skipped)
-			err = errorOr(err, f.Close())
+		var results []byte
+		if results, err = os.ReadFile(*file); err == nil {
+			ok, err = summarize(os.Stdout, bytes.NewReader(results), *complete)
 		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "testsum:", err)
-			os.Exit(1)
+	} else {
+		var r run
+		if *status >= 0 {
+			r = check(*label, *status)
+		} else {
+			r = read(os.Stdin, *label, rules{strict: os.Getenv("SHOAL_TEST_STRICT") != "", want: strings.Fields(*want)})
 		}
+		ok, err = r.Failed == 0, appendRun(*file, r)
 	}
-	if c.Failed > 0 {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "testsum:", err)
+	}
+	if !ok || err != nil {
 		os.Exit(1)
 	}
 }
 
-func errorOr(a, b error) error {
-	if a != nil {
-		return a
+// check prints and returns the result of a check that isn't a Go test. It counts as one test.
+func check(label string, status int) run {
+	if status != 0 {
+		fmt.Println("FAIL", label)
+		return run{Label: label, Failed: 1}
 	}
-	return b
+	fmt.Println("ok  ", label)
+	return run{Label: label, Passed: 1}
 }
 
-func read(in io.Reader, label string) (c counts) {
+func read(in io.Reader, label string, must rules) run {
+	c := run{Label: label}
 	out := map[string][]string{}
-	var skips []string
+	skips := map[string]int{} // by reason
 	type timed struct {
 		name    string
 		elapsed float64
@@ -114,6 +134,10 @@ func read(in io.Reader, label string) (c counts) {
 			if e.Elapsed >= slowTest && !strings.Contains(e.Test, "/") {
 				slow = append(slow, timed{e.Test, e.Elapsed})
 			}
+			test := strings.TrimPrefix(key, module)
+			if e.Action != "skip" {
+				c.Ran = append(c.Ran, test)
+			}
 			switch e.Action {
 			case "pass":
 				c.Passed++
@@ -125,11 +149,21 @@ func read(in io.Reader, label string) (c counts) {
 					fmt.Printf("Its output began:\n%s\n", strings.Join(out[key][:repeated], ""))
 				}
 			case "skip":
+				said := strings.Join(out[key], "")
+				allowed := findAllowed(label, test, said)
+				if allowed == nil && must.strict {
+					c.Failed++
+					fmt.Printf("\n=== SKIPPED %s, which internal/tools/testsum/skips.go doesn't list\n%s\n", key, said)
+					break
+				}
 				c.Skipped++
-				for _, l := range out[key] {
-					if l = strings.TrimSpace(l); l != "" && !strings.HasPrefix(l, "===") && !strings.HasPrefix(l, "---") {
-						skips = append(skips, e.Test+": "+l)
-					}
+				if allowed == nil || !allowed.optional {
+					c.Deferred = append(c.Deferred, test)
+				}
+				if allowed != nil {
+					skips[allowed.reason]++
+				} else {
+					skips[test+": "+lastMessage(out[key])]++
 				}
 			}
 			delete(out, key)
@@ -140,9 +174,18 @@ func read(in io.Reader, label string) (c counts) {
 		c.Failed++
 		fmt.Printf("\n=== DID NOT END %s\n%s\n", key, strings.Join(out[key], ""))
 	}
-	slices.Sort(skips)
-	for _, s := range slices.Compact(skips) {
-		fmt.Println("skip", label, s)
+	for _, name := range must.want {
+		if !slices.ContainsFunc(c.Ran, func(test string) bool { return strings.HasSuffix(test, " "+name) }) {
+			c.Failed++
+			fmt.Printf("\n=== DID NOT RUN %s in %s\n", name, label)
+		}
+	}
+	if c.Passed+c.Failed+c.Skipped == 0 {
+		c.Failed++
+		fmt.Printf("\n=== NO TEST RAN in %s\n", label)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(skips)) {
+		fmt.Printf("skip %s %4d  %s\n", label, skips[reason], reason)
 	}
 	slices.SortFunc(slow, func(a, b timed) int { return cmp.Compare(b.elapsed, a.elapsed) })
 	for _, t := range slow[:min(len(slow), slowest)] {
@@ -151,27 +194,12 @@ func read(in io.Reader, label string) (c counts) {
 	return c
 }
 
-func summary(file string) int {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "testsum:", err)
-		return 1
-	}
-	var all counts
-	fmt.Println()
-	for l := range strings.Lines(string(b)) {
-		var name string
-		var c counts
-		if _, err := fmt.Sscan(l, &name, &c.Passed, &c.Failed, &c.Skipped); err != nil {
-			fmt.Fprintln(os.Stderr, "testsum:", err)
-			return 1
+// lastMessage returns the last line that a test itself has printed.
+func lastMessage(output []string) string {
+	for _, l := range slices.Backward(output) {
+		if l = strings.TrimSpace(l); l != "" && !strings.HasPrefix(l, "===") && !strings.HasPrefix(l, "---") {
+			return l
 		}
-		fmt.Printf("%-20s %5d passed %4d failed %4d skipped\n", name, c.Passed, c.Failed, c.Skipped)
-		all.Passed, all.Failed, all.Skipped = all.Passed+c.Passed, all.Failed+c.Failed, all.Skipped+c.Skipped
 	}
-	fmt.Printf("\n%d passed, %d failed, %d skipped\n", all.Passed, all.Failed, all.Skipped)
-	if all.Failed > 0 || all.Passed == 0 {
-		return 1
-	}
-	return 0
+	return ""
 }

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+)
+
+// run is the result of one "go test", or of one check that is a program.
+type run struct {
+	Label                   string
+	Passed, Failed, Skipped int
+	// Ran has the tests that passed or failed. Deferred has the skipped tests that another suite must run.
+	Ran, Deferred []string
+}
+
+// appendRun adds a run to the file with a single write, so that runs can end at the same time.
+func appendRun(file string, r run) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(f).Encode(r), f.Close())
+}
+
+// summarize prints the counts of each label and their sum, and reports whether all is well. With complete, a test
+// that one run has skipped must have run in another.
+func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
+	var labels []string
+	sums, ran, deferred := map[string]*run{}, map[string]bool{}, map[string]bool{}
+	var all run
+	for dec := json.NewDecoder(in); dec.More(); {
+		var r run
+		if err := dec.Decode(&r); err != nil {
+			return false, err
+		}
+		if sums[r.Label] == nil {
+			labels, sums[r.Label] = append(labels, r.Label), &run{}
+		}
+		for _, s := range []*run{sums[r.Label], &all} {
+			s.Passed, s.Failed, s.Skipped = s.Passed+r.Passed, s.Failed+r.Failed, s.Skipped+r.Skipped
+		}
+		for _, test := range r.Ran {
+			ran[test] = true
+		}
+		for _, test := range r.Deferred {
+			deferred[test] = true
+		}
+	}
+	var text []byte
+	for _, test := range slices.Sorted(maps.Keys(deferred)) {
+		if complete && !ran[test] {
+			all.Failed++
+			text = fmt.Appendf(text, "\n=== RAN IN NO SUITE %s: add it to one in scripts/suites.sh\n", test)
+		}
+	}
+	for _, l := range labels {
+		s := sums[l]
+		text = fmt.Appendf(text, "\n%-20s %5d passed %4d failed %4d skipped", l, s.Passed, s.Failed, s.Skipped)
+	}
+	_, err := fmt.Fprintf(w, "%s\n\n%d passed, %d failed, %d skipped\n", text, all.Passed, all.Failed, all.Skipped)
+	return all.Failed == 0 && all.Passed > 0, err
+}
