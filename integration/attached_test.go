@@ -105,7 +105,6 @@ func (c container) plugin(command string, conf map[string]any, id, iface, args s
 // TestForeignNamespace: a network namespace of another program has an address, names and virtual
 // IPs like a task, may not use another's address, outlives the agent, and leaves nothing.
 func TestForeignNamespace(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create --subnet 10.91.0.0/24 app")
 	s.ok("node1", "shoal net create other")

@@ -129,7 +129,6 @@ func (s site) metric(node, name string) float64 {
 // what the agents take is bounded, and meanwhile no request fails.
 func TestUnderAttack(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	if _, err := exec.LookPath("tcpdump"); err != nil {
 		t.Fatal("tcpdump is missing: scripts/setup test installs it")

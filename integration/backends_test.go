@@ -58,7 +58,6 @@ func (c container) serve() (stop func()) {
 // TestAttachedBackends: containers on a manager and on a worker are a service's backends while
 // they listen, with the service's ports and rules.
 func TestAttachedBackends(t *testing.T) {
-	onlyNative(t)
 	t.Cleanup(func() { // after the lab is down
 		if left, _ := nl.List("shoal-" + labName("back") + "-"); len(left) > 0 {
 			t.Errorf("the lab has left namespaces: %v", left)

@@ -11,7 +11,6 @@ import (
 // TestBalance: what each option does for clients outside and in tasks; and while options change,
 // no request is lost.
 func TestBalance(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	for _, n := range nodes {

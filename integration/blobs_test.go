@@ -16,7 +16,6 @@ import (
 // worker's disk, not in another's answer; it is rotated by an update, and can't be
 // removed while it is used.
 func TestSecretsAndConfigs(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "sec", withRaceDetector(t, lab.Options{Nodes: 2, Managers: 1}))
 	s.ok("node1", "shoal net create app")

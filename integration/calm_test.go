@@ -86,7 +86,6 @@ func brokenEngine(t *testing.T) (net.Listener, *atomic.Int64) {
 // ways: it keeps silent, and it refuses at once.
 func TestAgentsStayCalm(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	const silentRegistry = silentAddr + ":5000"
 	image := web(t, "amd64", "one").archive(t, "web:1")

@@ -40,7 +40,6 @@ const (
 )
 
 func newBrokenLab(t *testing.T, name string) brokenLab {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, name, lab.Options{Nodes: 3, Managers: 1})
 	s.ok("node1", "shoal net create app")

@@ -22,7 +22,6 @@ import (
 // another clock, and that the managers who renew it are not reached.
 func TestCertificateIsVisible(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itcert", lab.Options{Nodes: 2, Managers: 1})
 	root := s.root()

@@ -10,7 +10,6 @@ import (
 // TestShortChaos: the leader is paused, cut off and loses its power, while clients at all nodes give
 // commands. These are linearizable, and the cluster recovers; see docs/chaos.md.
 func TestShortChaos(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	faults := []string{"stop-agent", "partition", "power-loss"}
 	r, err := chaos.Run(t.Context(), chaos.Options{Seed: 1, Duration: time.Minute, Rounds: 1, Nodes: 4,

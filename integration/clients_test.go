@@ -18,7 +18,6 @@ import (
 // TestClients: programs that people run beside a swarm find in Shoal what they look for.
 // SHOAL_CLIENTS names the directory with those that scripts/test clients builds.
 func TestClients(t *testing.T) {
-	onlyNative(t)
 	dir := os.Getenv("SHOAL_CLIENTS")
 	if dir == "" {
 		t.Skip("Traefik's provider takes minutes to build: run make test-clients")

@@ -13,7 +13,6 @@ import (
 // TestFailedAdd: an ADD that can't succeed has the code that the specification of CNI gives its
 // cause. Neither it nor the DEL that follows changes what the container has.
 func TestFailedAdd(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create other")

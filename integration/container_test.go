@@ -108,7 +108,6 @@ func (s site) containersLeft() error {
 
 // TestContainers: services and tasks from images, as users of Docker type them.
 func TestContainers(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "ct", lab.Options{Nodes: 2, Containers: true})
@@ -329,7 +328,6 @@ func (s site) takeAway(id string) {
 // copied while it does not run. Removed, it leaves nothing.
 func TestContainerFilesStay(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "cs", lab.Options{Nodes: 2, Containers: true})

@@ -50,7 +50,6 @@ func (s site) loadExamples() {
 // network file system is, so their replicas move with their data.
 func TestDataOnVolumes(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	needContainers(t, "mmdebstrap")
 	rounds := rounds(t)

@@ -122,7 +122,6 @@ func (d *databases) whole(service, after string) {
 // TestDataUnpinned replaces the replicas of databases in every way, while their own node has most tasks.
 func TestDataUnpinned(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	d := newDatabases(t, "unpinned")
 	run := func(lines ...string) func(service, node string) {
@@ -177,7 +176,6 @@ func TestDataUnpinned(t *testing.T) {
 // TestDataMovedUnderKills kills the source, the target or the leader in each phase of a move.
 func TestDataMovedUnderKills(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	d := newDatabases(t, "moved")
 	for round := range max(rounds(t)*9/10, len(movePhases)) {

@@ -127,7 +127,6 @@ func (f stackFile) reads(service, path, want string) {
 
 // TestDeploy: a deploy does what the file says, or nothing.
 func TestDeploy(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := stackLab(t, "dp", lab.Options{})
 	s.inStack("refusals", deployRefusals)
@@ -323,7 +322,6 @@ services:
 // TestStackRemovalWhileNodeIsDown: the stack is removed and deployed again, with the same subnet,
 // while a node that is cut off still runs one of its tasks.
 func TestStackRemovalWhileNodeIsDown(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	f := stackFile{stackLab(t, "dn", lab.Options{}), "st", t.TempDir()}
 	f.write(`services: {web: {<<: *web, ports: ["8080:80"], secrets: [pw], deploy: {<<: *quick, replicas: 2}}}
@@ -362,7 +360,6 @@ secrets: {pw: {file: %s}}`, f.file("pw", "x"))
 
 // TestDeployKeepsTasks: neither a new registry login nor a registry that is down replaces tasks.
 func TestDeployKeepsTasks(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	needContainers(t, "docker")
 	r := withRegistry(t, "dr", lab.Options{Nodes: 2, Managers: 1})
@@ -398,7 +395,6 @@ services: {web: {image: "%s/web:1", deploy: {update_config: {monitor: 100ms}, pl
 // TestOldCopyOfATag: without its registry, a tag means a manager's copy. A service takes that copy only if
 // it was loaded, or was pulled after the service got its image.
 func TestOldCopyOfATag(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	needContainers(t, "docker")
 	r := withRegistry(t, "oc", lab.Options{Nodes: 2, Managers: 1})
@@ -448,7 +444,6 @@ services: {web: {image: "%s", deploy: {update_config: {monitor: 100ms}, placemen
 // TestDeployWithOlderManagers: today's command takes over a stack of managers that can't check a plan.
 func TestDeployWithOlderManagers(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	old := versionstest.Build(t, repo, versionstest.Levels[7], "shoal", "")
 	f := stackFile{stackLab(t, "do", lab.Options{Binary: old}), "st", t.TempDir()}

@@ -34,7 +34,6 @@ func answers(t *testing.T, socket, dir string) {
 // socket of a manager, and at that of a worker.
 func TestDockerCommand(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t, "docker", "script")
 	s := withRegistry(t, "dk", lab.Options{Nodes: 2, Managers: 1})

@@ -33,7 +33,6 @@ func dockerAt(t *testing.T, s *lab.Lab, node int) func(args ...string) (string, 
 // TestDockerContainers: containers are paused, limited, compared with their image, exported
 // and made images of by docker's own command.
 func TestDockerContainers(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t, "docker")
 	s := own(t, "df", lab.Options{Nodes: 1, Containers: true})
@@ -125,7 +124,6 @@ func TestDockerContainers(t *testing.T) {
 
 // TestDockerImages: docker's own command pulls and pushes images, and shows each layer.
 func TestDockerImages(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t, "docker")
 	s := withRegistry(t, "di", lab.Options{Nodes: 2, Managers: 1})
@@ -180,7 +178,6 @@ func TestDockerImages(t *testing.T) {
 // TestDockerSocketInTask: a container that has Docker's socket still reaches the API when the
 // agent was started again.
 func TestDockerSocketInTask(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t, "docker")
 	s := own(t, "ds", lab.Options{Nodes: 1, Containers: true})

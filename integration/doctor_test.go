@@ -15,7 +15,6 @@ import (
 // TestDoctor makes faults on a manager and a worker. The first line of 'shoal doctor' has to
 // name the cause, and the command in it has to mend it.
 func TestDoctor(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itdoc", withRaceDetector(t, lab.Options{Nodes: 2}))
 	s.ok("node1", "shoal net create app")
@@ -66,7 +65,6 @@ func TestDoctor(t *testing.T) {
 // machines have it. A copy of a node is refused without harm to that node, and can join as another
 // one. A copy from before the join is no problem.
 func TestCopiedDisk(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itcopy", lab.Options{Nodes: 3, Managers: 1})
 	join := func(node string) {

@@ -21,7 +21,6 @@ import (
 
 // TestNoWireGuard: a node that can't encrypt runs no task of an encrypted network, and says why.
 func TestNoWireGuard(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "nowg", lab.Options{Nodes: 1, AgentArgs: []string{"--encryption-port", "0"}})
 	s.ok("node1", "shoal net create --opt encrypted app")

@@ -15,7 +15,6 @@ import (
 func errf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
 func TestExamples(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	microservice(s)
 	threeTier(s)
@@ -25,7 +24,6 @@ func TestExamples(t *testing.T) {
 // started as users of Docker do.
 func TestExamplesInImages(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	needContainers(t, "mmdebstrap")
 	s := own(t, "ex", lab.Options{Nodes: 3, Containers: true})

@@ -28,7 +28,6 @@ func onPath(t *testing.T, path string, tests map[string]func(*testing.T)) {
 
 // TestRulesAlone: networks are isolated without the fast path, too.
 func TestRulesAlone(t *testing.T) {
-	onlyNative(t)
 	onPath(t, "off", map[string]func(*testing.T){"Isolation": TestIsolation, "ForgedPackets": TestForgedPackets})
 }
 
@@ -36,7 +35,6 @@ func TestRulesAlone(t *testing.T) {
 // --fast-path.
 func TestIsolationOnEachPath(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	for _, path := range []string{"off", "network"} {
 		t.Run(path, func(t *testing.T) {
 			onPath(t, path, map[string]func(*testing.T){
@@ -52,7 +50,6 @@ func TestIsolationOnEachPath(t *testing.T) {
 // TestDevicesAreReadyForTheFastPath: a device drops packets while its qdiscs change. So it has its
 // qdisc from the start, and keeps it, also in a network that has no programs.
 func TestDevicesAreReadyForTheFastPath(t *testing.T) {
-	onlyNative(t)
 	if err := tc.Probe(); err != nil {
 		t.Skipf("the kernel has no fast path: %v", err)
 	}
@@ -70,7 +67,6 @@ func TestDevicesAreReadyForTheFastPath(t *testing.T) {
 // TestHostBypass: agents set the bypass up, also after a restart; trace and flows know its
 // connections; and a service's rules end it.
 func TestHostBypass(t *testing.T) {
-	onlyNative(t)
 	if !tc.CanBypass() {
 		t.Skip("the kernel has no host bypass")
 	}
@@ -125,7 +121,6 @@ func TestHostBypass(t *testing.T) {
 // TestBusyNetwork: connections that take the shortcuts of a busy network are balanced in turn. None
 // fails when an agent is killed, or when the network gets rules and loses them.
 func TestBusyNetwork(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "busy", lab.Options{Nodes: 2})
 	s.ok("node1", "shoal net create app")

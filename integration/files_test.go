@@ -25,7 +25,6 @@ import (
 // in the end. SHOAL_FILES_SEED does others, SHOAL_FILES_ROUNDS more.
 func TestFilesOfANode(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	seed, rounds := uint64(11), 8
 	if v := os.Getenv("SHOAL_FILES_SEED"); v != "" {

@@ -27,7 +27,6 @@ func (s site) followFirewallAdvice(node string) {
 // TestFirewallAdvice runs doctor's commands for firewalls. Afterwards a published port and the way
 // out work, and clients that are banned, before or later, get nothing.
 func TestFirewallAdvice(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itadv", lab.Options{Nodes: 1, IP: lab.Dual})
 	s.ok("node1", "shoal net create --subnet 10.77.0.0/24 --subnet fd77::/64 app")
@@ -103,7 +102,6 @@ func TestFirewallAdvice(t *testing.T) {
 
 // TestPortAdvice: where a rule drops the control port, doctor's command opens it to the nodes only.
 func TestPortAdvice(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itpadv", lab.Options{Nodes: 2})
 	for _, c := range []struct{ rules, undo string }{

@@ -55,7 +55,6 @@ func externalQuery(i int) *mdns.Msg {
 // All must be answered within a query's time, which takes a machine that isn't overloaded.
 func TestBurstBehindSilentResolvers(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	const names, silentToo = 3000, "172.30.0.252"
 	s := own(t, "burst", lab.Options{Nodes: 1})
 	s.silence(silentAddr)

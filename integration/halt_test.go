@@ -15,7 +15,6 @@ import (
 // TestAMachineGoesDown: one that is shut down or rebooted loses no request, its tasks are
 // stopped as a person would stop them, and those with a restart policy are back with it.
 func TestAMachineGoesDown(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	dir := t.TempDir()
 	down := filepath.Join(dir, "down")

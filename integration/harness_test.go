@@ -4,8 +4,8 @@
 // Most tests share one lab of three nodes and remove what they made; those that
 // break nodes have a lab of their own. SHOAL_BIN names a directory with the
 // binaries (make build); without it they are built. SHOAL_TEST_VM=1 says that
-// the tests run in the virtual machine, on IPVS, where everything is slower and
-// only what depends on the data path is run. If that machine has virtio-net cards
+// the tests run in the virtual machine, on IPVS, where everything is slower.
+// scripts/suites.sh names the tests that run there. If that machine has virtio-net cards
 // (vm/run --cables), the nodes use them, and the agents have their default settings.
 package integration
 
@@ -110,14 +110,6 @@ func run(m *testing.M) int {
 		}
 	}()
 	return m.Run()
-}
-
-// onlyNative skips what does not depend on the data path in the VM. For a VM with cards,
-// scripts/test chooses the tests by their names.
-func onlyNative(t *testing.T) {
-	if inVM && !nltest.HasCards() {
-		t.Skip("does not depend on the data path: runs natively")
-	}
 }
 
 // long leaves a test that takes minutes to make test-long.

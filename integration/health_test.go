@@ -13,7 +13,6 @@ import (
 // TestHealth: a virtual IP leads to a replica from the first success of its
 // health check on, and no longer once the program hangs.
 func TestHealth(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 10000")

@@ -36,7 +36,6 @@ func pack(t *testing.T, arch, busybox, name string, config map[string]any, files
 // TestWhatImagesSay: what an image, or the command line, says of a task is followed as
 // Docker follows it.
 func TestWhatImagesSay(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "img", lab.Options{Nodes: 1, Containers: true})
@@ -110,7 +109,6 @@ func TestWhatImagesSay(t *testing.T) {
 // TestSharedNetwork: a program behind another's network has its addresses, names and host
 // name, also after that one was started again.
 func TestSharedNetwork(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "nsh", lab.Options{Nodes: 2, Containers: true})

@@ -16,7 +16,6 @@ import (
 
 // TestBadInput: one clear line, an exit status that is not 0, nothing half-made.
 func TestBadInput(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create --subnet 10.77.0.0/24 app")
 	s.whoami("web", 1, "--network app --vip 10.77.0.80")
@@ -112,7 +111,6 @@ func (s site) agentFailsWith(env []string, want string, args ...string) {
 }
 
 func TestAgentRefuses(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itagentin", lab.Options{Nodes: 2, NoInit: true})
 	socket := s.Nodes()[0].Socket
@@ -200,7 +198,6 @@ func TestAgentRefuses(t *testing.T) {
 
 // TestLabDownLeavesNothing of its own, and everything else.
 func TestLabDownLeavesNothing(t *testing.T) {
-	onlyNative(t)
 	s := up(t, lab.Options{Nodes: 2, Name: labName("itdown")})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app -p 8080:80")

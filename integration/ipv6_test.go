@@ -13,7 +13,6 @@ import (
 
 // TestIPv6Only: a cluster whose nodes have only IPv6 between them. A node dies, and comes back.
 func TestIPv6Only(t *testing.T) {
-	onlyNative(t)
 	s := own(t, "six", lab.Options{Nodes: 3, IP: lab.IPv6, NoInit: true})
 	a := s.addrOf("node1")
 	s.fails("node1", "link-local", "shoal init --advertise-addr fe80::1%%eth0")

@@ -33,7 +33,6 @@ func (s site) network(name string) (n spec.Network) {
 // TestNoWayBetweenNetworks: two networks don't reach each other, by no way that a task may
 // try; a task on both reaches both.
 func TestNoWayBetweenNetworks(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create a")
 	s.ok("node1", "shoal net create b")
@@ -144,7 +143,6 @@ func testdata(t *testing.T, name string) string {
 // member. That the same packets arrive when nothing is wrong with them shows
 // that the test could fail.
 func TestForgedPackets(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create a")
 	s.ok("node1", "shoal net create b")
@@ -233,7 +231,6 @@ func (s site) forgedPackets() {
 // the router sent to another task was too big would have it send that one small
 // packets only, whoever they come from, for ten minutes.
 func TestNobodySaysWhatIsTooBig(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	script := testdata(t, "spoof.py")
 	s.ok("node1", "shoal net create a")
@@ -268,7 +265,6 @@ func TestNobodySaysWhatIsTooBig(t *testing.T) {
 // from one of these to where a client will come from would be given what that
 // client sends, as the answer.
 func TestPortsAreNotTaken(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	script := testdata(t, "spoof.py")
 	dir := t.TempDir()
@@ -326,7 +322,6 @@ func TestPortsAreNotTaken(t *testing.T) {
 // ask for, of all namespaces together. A task that filled it would have the node
 // find no other machine any more.
 func TestMadeUpNeighbours(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	script := testdata(t, "neigh.py")
 	s.ok("node1", "shoal net create --subnet 10.79.0.0/24 --subnet fd00:79::/64 six")
@@ -358,7 +353,6 @@ func TestMadeUpNeighbours(t *testing.T) {
 // the sender says is another one behind the card than before every rule; and
 // AF_VSOCK sockets are of no network namespace. Tasks have neither.
 func TestNoWayAroundRules(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	script := testdata(t, "around.py")
 	s.ok("node1", "shoal net create a")
@@ -375,7 +369,6 @@ func TestNoWayAroundRules(t *testing.T) {
 // other containers' files, even with the node's whole file system mounted.
 func TestContainersAreConfined(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "confined", lab.Options{Nodes: 2, Managers: 2, Containers: true})

@@ -16,7 +16,6 @@ import (
 // TestLabForNewUser: the command that 'lab up' prints serves the page to the lab's machine, and
 // a user who isn't root is told so.
 func TestLabForNewUser(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	name, shoal := labName("itnew"), filepath.Join(bin, "shoal")
 	t.Cleanup(func() {

@@ -12,7 +12,6 @@ import (
 
 // TestLargeCluster runs four nodes as a large cluster, and then three as a small one.
 func TestLargeCluster(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "lg", lab.Options{Nodes: 4, Managers: 1, AgentEnv: []string{"SHOAL_LARGE_ABOVE=3"}})
 	gossips := func(node, want string) {

@@ -478,7 +478,6 @@ func (o operator) join3() {
 // docker, and looks at what comes of it.
 func TestOperatorsLines(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	needContainers(t, "script")
 	r := withRegistry(t, "lines", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--registry-mirror", "http://" + plain}})

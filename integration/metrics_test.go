@@ -36,7 +36,6 @@ func promtool(t *testing.T, stdin string, args ...string) string {
 // TestMetrics: Debian's Prometheus scrapes the nodes of a lab, has what happened
 // there, and every metric that the board and the alerts ask for exists.
 func TestMetrics(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	promtool(t, "", "check", "config", "prometheus.yml")
 	promtool(t, "", "test", "rules", "alerts_test.yml")

@@ -13,7 +13,6 @@ import (
 // nodes; preferences and limits say where replicas go, and conditions when they are
 // replaced.
 func TestModes(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create --name web --mode global --network app --update-monitor 1s --env 'ME={{.Task.Slot}}' -- %s/whoami", bin)

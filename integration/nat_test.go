@@ -65,7 +65,6 @@ func (s site) behindNAT(node string) (private string) {
 // TestNodesBehindNAT: two managers whose public addresses are made by NATs, and a worker
 // between them.
 func TestNodesBehindNAT(t *testing.T) {
-	onlyNative(t)
 	s := own(t, "nat", lab.Options{Nodes: 3, NoInit: true})
 	private, other := s.behindNAT("node1"), s.behindNAT("node3")
 	s.fails("node1", "not one of this machine's", "shoal init --advertise-addr %s --listen-addr 192.0.2.99", s.addrOf("node1"))

@@ -17,7 +17,6 @@ import (
 // TestNerdctl: nerdctl's containers are on Shoal's networks, with the options that its users know.
 // SHOAL_CLIENTS names the directory with nerdctl, which scripts/test clients builds.
 func TestNerdctl(t *testing.T) {
-	onlyNative(t)
 	program := filepath.Join(os.Getenv("SHOAL_CLIENTS"), "nerdctl")
 	if _, err := os.Stat(program); err != nil || !filepath.IsAbs(program) {
 		t.Skip("nerdctl takes minutes to build: run make test-clients")

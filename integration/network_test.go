@@ -10,7 +10,6 @@ import (
 )
 
 func TestNetworkOptions(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create --subnet 10.77.0.0/24 --subnet 10.78.0.0/24 --gateway 10.77.0.254 --ip-range 10.77.0.128/25 --label tier=a --label team=x wide")
 	s.ok("node2", "shoal net create --opt com.docker.network.driver.mtu=1300 --label tier=b small")
@@ -78,7 +77,6 @@ func TestNetworkOptions(t *testing.T) {
 }
 
 func TestBuiltInNetworks(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node2", "shoal run -d --name h --network host -- sleep 1000")
 	if got := s.ok("node1", "shoal exec h ip -br addr"); !strings.Contains(got, "172.30.0.2/24") {
@@ -101,7 +99,6 @@ func TestBuiltInNetworks(t *testing.T) {
 }
 
 func TestInternalAndICC(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	stop := s.outside("8099")
 	defer stop()
@@ -139,7 +136,6 @@ func TestInternalAndICC(t *testing.T) {
 }
 
 func TestAliasesAndNames(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create back")
@@ -220,7 +216,6 @@ func TestAliasesAndNames(t *testing.T) {
 }
 
 func TestResolverSettings(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal run -d --name c --dns 172.30.0.254 --dns-search corp.test --dns-option ndots:2 --dns-option timeout:1 --hostname box --add-host legacy:10.1.2.3 --add-host gw:host-gateway -- sleep 1000")
 	if got := s.ok("node1", "shoal exec c cat /etc/resolv.conf"); !strings.Contains(got, "search corp.test") || !strings.Contains(got, "ndots:2 timeout:1") || !strings.Contains(got, "nameserver 127.0.0.11") {
@@ -247,7 +242,6 @@ func TestResolverSettings(t *testing.T) {
 }
 
 func TestConnectAndDisconnect(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	for _, n := range []string{"one", "two", "three"} {
 		s.ok("node1", "shoal net create %s", n)
@@ -332,7 +326,6 @@ func TestConnectAndDisconnect(t *testing.T) {
 }
 
 func TestIsolation(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create red")
 	s.ok("node1", "shoal net create blue")
@@ -363,7 +356,6 @@ func TestIsolation(t *testing.T) {
 // TestBothFamilies: on a network with an IPv6 subnet as well, everything inside
 // the network is there by either.
 func TestBothFamilies(t *testing.T) {
-	onlyNative(t) // vip's and overlay's suites have both in the VM
 	s := shared(t)
 	s.ok("node1", "shoal net create --subnet 10.94.0.0/24 --subnet fd94::/64 dual")
 	s.whoami("web", 2, "--network dual")

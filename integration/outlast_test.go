@@ -17,7 +17,6 @@ import (
 // TestSessionsOutlastAgent: an agent that is killed and started anew, or stalls, ends
 // no session that can go on, costs no line and doubles none.
 func TestSessionsOutlastAgent(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "outlast", lab.Options{Nodes: 2, Managers: 1})
 	count := func(n, code int) []string {

@@ -91,7 +91,6 @@ func (s site) leftovers() error {
 // a person has fetched; a full disk is a clear note, and the node goes on.
 func TestImagesGoAndDisksFill(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	r := withRegistry(t, "fill", lab.Options{Nodes: 1, AgentArgs: []string{"--image-ttl", "1s"}})
 	// containerd's files on a small disk.
@@ -161,7 +160,6 @@ func TestImagesGoAndDisksFill(t *testing.T) {
 // comes to be, and in the end nothing is left.
 func TestContainersOutliveKills(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	r := withRegistry(t, "outlive", lab.Options{Nodes: 2, Managers: 1})
 	seed := time.Now().UnixNano()

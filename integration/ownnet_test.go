@@ -112,7 +112,6 @@ func (s site) beyond(args ...string) {
 
 // TestOwnNetwork: a task that may change its network namespace owns it.
 func TestOwnNetwork(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := ownNetworkLab(t, "on")
 	s.subtest("damage", site.damaged)

@@ -23,7 +23,6 @@ func (s site) switchRun(args ...string) {
 // Both live, by all else. Requests go where they can, and doctor names the two; and
 // so it is when one of them has a smaller MTU.
 func TestAPathThatIsDead(t *testing.T) {
-	onlyNative(t) // the View decides, and what it says of peers vip's suite has in the VM
 	t.Parallel()
 	s := own(t, "pa", labOptions())
 	s.ok("node1", "shoal net create app")

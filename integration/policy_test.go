@@ -11,7 +11,6 @@ import (
 // TestPolicy: on a network that denies by default, a service is reached only by whom its rules
 // name, also when its tasks are replaced. Who is refused learns it at once.
 func TestPolicy(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create --policy deny shop")
 	s.ok("node1", "shoal run -d --name stranger --network shop -- sleep 1000")

@@ -12,7 +12,6 @@ import (
 // TestProbeFactor stalls an agent, as a busy emulated machine does. With the usual timers its
 // replica would get no new connections after half a second.
 func TestProbeFactor(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "pf", lab.Options{Nodes: 2, Managers: 1, AgentEnv: []string{probeFactor}})
 	s.ok("node1", "shoal net create app")

@@ -14,7 +14,6 @@ import (
 // are built like these: an entrypoint that gives the volume to a user and becomes it, as
 // databases have, and an image with a user of its own, as Grafana and HAProxy are.
 func TestPublicImages(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "pub", lab.Options{Nodes: 1, Containers: true})

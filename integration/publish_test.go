@@ -106,7 +106,6 @@ func TestPublishedPort(t *testing.T) {
 }
 
 func TestPublishModes(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("loc", 1, "--network app --constraint node.name==node2 -p published=8090,target=80,mode=local")
@@ -152,7 +151,6 @@ func TestPublishModes(t *testing.T) {
 }
 
 func TestPublishChangesAndConflicts(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app -p 8100-8102:9000-9002 -p 80")
@@ -195,7 +193,6 @@ func TestPublishChangesAndConflicts(t *testing.T) {
 
 // TestAForeignProgramKeepsItsPort on its node; the others go on.
 func TestAForeignProgramKeepsItsPort(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	holder := exec.Command(filepath.Join(bin, "shoal"), "lab", "exec", "--name", s.Name, "node2", "--", filepath.Join(bin, "whoami"), "-http", ":8120", "-udp", "", "-tcp", "")
 	if err := holder.Start(); err != nil {
@@ -251,7 +248,6 @@ func TestAForeignProgramKeepsItsPort(t *testing.T) {
 
 // TestADownloadAndManyConnections go through a node that runs no replica.
 func TestADownloadAndManyConnections(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --constraint node.name==node1 -p 8130:80 -p 8131:9000")

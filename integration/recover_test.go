@@ -17,7 +17,6 @@ import (
 // is left makes the cluster anew, the worker follows it, and the lost ones are out,
 // also when both of them come back, which is a majority of what they know.
 func TestForceNewCluster(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "anew", lab.Options{Nodes: 4, Managers: 3})
 	s.fails("node4", "is a worker", "shoal init --force-new-cluster")
@@ -115,7 +114,6 @@ func TestForceNewCluster(t *testing.T) {
 // TestSnapshot: the only manager loses its disk. From a snapshot its machine makes
 // the cluster again, the worker follows, and what ran runs on.
 func TestSnapshot(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "snap", lab.Options{Nodes: 3, Managers: 1})
 	file := filepath.Join(t.TempDir(), "cluster.snap")
@@ -199,7 +197,6 @@ func TestSnapshot(t *testing.T) {
 // TestPromoteVotes: what promote has returned of counts: the manager of before may end
 // at once.
 func TestPromoteVotes(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "prom", lab.Options{Nodes: 4, Managers: 1})
 	if err := s.KillAgent("node4"); err != nil {

@@ -342,7 +342,6 @@ func (s site) versions(service string, n int) map[string]int {
 // TestRegistries: images from registries of each kind, by their digest, and with the
 // user's login.
 func TestRegistries(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	r := withRegistry(t, "reg", lab.Options{Nodes: 2, Managers: 1, AgentArgs: []string{"--registry-mirror", "http://" + dead, "--registry-mirror", "http://" + plain}})
 	one, two := web(t, "amd64", "one"), web(t, "amd64", "two")
@@ -442,7 +441,6 @@ func TestRegistries(t *testing.T) {
 // what to do; svc create says it while it waits; others go on.
 func TestBadRegistries(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	t.Parallel()
 	r := withRegistry(t, "regbad", lab.Options{Nodes: 2, Managers: 1, AgentArgs: []string{"--pull-timeout", "1s"}})
 	// No two of one content: containerd fetches what it has for none a second time.

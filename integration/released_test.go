@@ -18,7 +18,6 @@ import (
 // TestReleased: today's agent opens a manager's data of the released build whole, and the
 // released command line goes on to work with it: the same commands, fields and statuses.
 func TestReleased(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.Released, "shoal", "")
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}

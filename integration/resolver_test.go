@@ -18,7 +18,6 @@ import (
 // TestInternalNames: the first resolver knows internal names and is slow, the second
 // says at once that there are none. Both change names to lower case.
 func TestInternalNames(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	const second = "172.30.0.253"
 	if _, err := s.client("ip", "addr", "add", second+"/32", "dev", "br0"); err != nil {
@@ -73,7 +72,6 @@ func (s site) program(node, at string) {
 // TestPort53BesideALocalResolver: one that listens on 127.0.0.53 only, before the port is
 // published or after it.
 func TestPort53BesideALocalResolver(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.program("node2", "127.0.0.53:53")
@@ -92,7 +90,6 @@ func TestPort53BesideALocalResolver(t *testing.T) {
 // TestHostGateway: a program of the node answers its tasks at a name, but for those on
 // internal networks alone, and agents don't.
 func TestHostGateway(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create --internal inner")

@@ -86,7 +86,6 @@ func TestFirstLight(t *testing.T) {
 }
 
 func TestNoBackendIsRefusedAtOnce(t *testing.T) {
-	onlyNative(t) // vip's and ingress' suites have it in the VM
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app")
@@ -133,7 +132,6 @@ func (s site) awaitRunning(service string, n int) {
 }
 
 func TestScaleUnderLoadLosesNothing(t *testing.T) {
-	onlyNative(t) // of the data path, vip's suite has it in the VM
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
@@ -152,7 +150,6 @@ func TestScaleUnderLoadLosesNothing(t *testing.T) {
 // TestAnUpdateWaitsForTheNewToListen where the old one did: servers that take their
 // time cost no request, and one that never does replaces nothing.
 func TestAnUpdateWaitsForTheNewToListen(t *testing.T) {
-	onlyNative(t) // of the data path, vip's suite has it in the VM
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app")
@@ -181,7 +178,6 @@ func TestAnUpdateWaitsForTheNewToListen(t *testing.T) {
 }
 
 func TestDrainUnderLoadLosesNothing(t *testing.T) {
-	onlyNative(t) // of the data path, vip's suite has it in the VM
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
@@ -237,7 +233,6 @@ func TestAKilledReplicaIsReplaced(t *testing.T) {
 }
 
 func TestAServerMayHavePort53(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create --name dns --network app -- %s/whoami -http 0.0.0.0:80 -udp 0.0.0.0:53 -tcp 0.0.0.0:53", bin)
@@ -250,7 +245,6 @@ func TestAServerMayHavePort53(t *testing.T) {
 }
 
 func TestLogsAreKept(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal svc create --detach --name chatter --replicas 2 -- sh -c 'echo out $HOSTNAME; echo err >&2; sleep 1000'")
 	s.awaitRunning("chatter", 2)
@@ -267,7 +261,6 @@ func TestLogsAreKept(t *testing.T) {
 // TestANodeDiesAndComesBack: its replicas are replaced, nothing is sent to them
 // any more, and when it is back nothing of them runs there.
 func TestANodeDiesAndComesBack(t *testing.T) {
-	onlyNative(t) // in the VM it takes 88 to 208 s of the package's nine minutes
 	t.Parallel()
 	s := own(t, "itnode", labOptions())
 	s.ok("node1", "shoal net create app")
@@ -328,7 +321,6 @@ func TestANodeDiesAndComesBack(t *testing.T) {
 // when it is back, and nothing leaks.
 func TestAnAgentDies(t *testing.T) {
 	long(t)
-	onlyNative(t) // of the data path, vip's suite has it in the VM
 	t.Parallel()
 	s := own(t, "itagent", labOptions())
 	s.ok("node1", "shoal net create app")
@@ -543,7 +535,6 @@ func lines(in string) string {
 // TestDeletedObjectsComeBack deletes what the agent made, object by object, as
 // a person might, beside things that are not ours.
 func TestDeletedObjectsComeBack(t *testing.T) {
-	onlyNative(t) // vip's suite deletes what IPVS holds
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app --publish 8080:80")
@@ -665,7 +656,6 @@ func missing(a, b string) (out []string) {
 // TestPartition: each side keeps serving what it has, and both are one again
 // after it heals.
 func TestPartition(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itpart", withRaceDetector(t, labOptions()))
 	s.ok("node1", "shoal net create app")
@@ -727,7 +717,6 @@ func (s site) leader() string {
 }
 
 func TestALeaderDies(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itlead", withRaceDetector(t, labOptions()))
 	s.whoami("web", 2, "")
@@ -750,7 +739,6 @@ func TestALeaderDies(t *testing.T) {
 
 // TestLeave: a node that leaves keeps nothing of ours, and what was there before.
 func TestLeave(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itleave", withRaceDetector(t, labOptions()))
 	s.ok("node3", "ip link add keep0 type veth peer name keep1")

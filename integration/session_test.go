@@ -10,7 +10,6 @@ import (
 // TestWhatIsTyped: bytes, quotes, templates and mistakes on the command line of
 // tasks and services, as Docker has them.
 func TestWhatIsTyped(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	// Arguments, environment and labels are bytes.
 	r := s.on("node1", "shoal", "run", "--rm", "--env", "X=a\xff\xc3b", "--label", "l=\xfe", "--", "printf", "%s|%s", "\xff\xfearg", "\U0010ff80")

@@ -21,7 +21,6 @@ import (
 // TestBalancingInSockets: a task's connections have their replica from the start. They outlast their
 // agent and the network's first rules, and are reset when their replica's node dies.
 func TestBalancingInSockets(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "sock", lab.Options{Nodes: 3, Managers: 1})
 	if info := s.ok("node1", "shoal info"); strings.Contains(info, "aren't mounted") || s.ok("node1", "shoal info --format {{.FastPath}}") != "true" {
@@ -118,6 +117,5 @@ func TestBalancingInSockets(t *testing.T) {
 // TestBalancingByRules repeats tests of virtual IPs without balancing in sockets.
 func TestBalancingByRules(t *testing.T) {
 	long(t)
-	onlyNative(t)
 	onPath(t, "network", map[string]func(*testing.T){"Balance": TestBalance, "UpdatePolicies": TestUpdatePolicies, "BothFamilies": TestBothFamilies})
 }

@@ -16,7 +16,6 @@ import (
 // went. It says so, does not vote, joins the managers anew by itself, and what was
 // acknowledged outlives the leader. A promotion after a demotion goes the same way.
 func TestAManagerLosesItsStore(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "store", lab.Options{Nodes: 3})
 	s.ok("node1", "shoal net create before")
@@ -116,7 +115,6 @@ func TestAManagerLosesItsStore(t *testing.T) {
 // TestANodeIsRenamed: by the managers, everywhere, and it keeps the new name, whatever
 // its agent is started with.
 func TestANodeIsRenamed(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "rename", lab.Options{Nodes: 2})
 	s.fails("node1", "node name NODE2 is taken by node", "shoal node update --name NODE2 node1")

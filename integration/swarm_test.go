@@ -357,7 +357,6 @@ func write(t *testing.T, path string, all []step, end []string) {
 // TestLikeSwarm types what users of Docker Swarm type, and compares Shoal's answers with those
 // that dockerd gave (testdata/swarm). make record-swarm records these anew.
 func TestLikeSwarm(t *testing.T) {
-	onlyNative(t)
 	if os.Getenv("SHOAL_CLIENTS") == "" && os.Getenv("SWARM_HOST") == "" {
 		t.Skip("needs the docker command whose answers are recorded: run make test-clients")
 	}

@@ -17,7 +17,6 @@ import (
 )
 
 func TestExecAndFiles(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "data"), []byte("precious"), 0o600); err != nil {
@@ -91,7 +90,6 @@ func TestExecAndFiles(t *testing.T) {
 }
 
 func TestEnvironment(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	file := filepath.Join(t.TempDir(), "env")
 	if err := os.WriteFile(file, []byte("# comment\nA=file\n  B=from file\n\nSHELLS\nUNSET\n"), 0o600); err != nil {
@@ -110,7 +108,6 @@ func TestEnvironment(t *testing.T) {
 }
 
 func TestWatching(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app --label tier=front --publish 18080:80")
@@ -223,7 +220,6 @@ func TestWatching(t *testing.T) {
 // TestKillTopAttach: a task on another node hears signals, shows its processes, and is
 // attached to.
 func TestKillTopAttach(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal run -d --name k --node node2 -- sh -c 'trap \"echo hup\" HUP; trap \"echo bye; exit 3\" TERM; while :; do echo tick; sleep 0.1; done'")
 	if got := s.ok("node1", "shoal kill -s HUP k"); got != "k" {
@@ -275,7 +271,6 @@ func TestKillTopAttach(t *testing.T) {
 }
 
 func TestServiceUpdate(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
@@ -310,7 +305,6 @@ func TestServiceUpdate(t *testing.T) {
 // TestRestart: a task of its own is started again in its place by its policy, and its
 // output goes on; a replica is, by its node, while no manager is there to replace it.
 func TestRestart(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "again", lab.Options{Nodes: 2, Managers: 1})
 	s.ok("node1", "shoal run -d --name up --node node2 --restart always -- sh -c 'echo begun; exec sleep 1000'")
@@ -394,7 +388,6 @@ func TestRestart(t *testing.T) {
 // TestStartAndRestart: what was stopped, or has ended, starts again under its ID, name and
 // address on its node; by name it is found again, also by another name.
 func TestStartAndRestart(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c --node node3 --network app -- sleep 1000")
@@ -488,7 +481,6 @@ func TestStartAndRestart(t *testing.T) {
 // TestCopy: files go between a task on any node and this machine as docker cp has it, and
 // no link in the task leads out of it.
 func TestCopy(t *testing.T) {
-	onlyNative(t)
 	s := shared(t)
 	dir := t.TempDir()
 	write := func(name, text string) {

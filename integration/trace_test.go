@@ -14,7 +14,6 @@ import (
 // TestTrace breaks a cluster in one way after the other. The first line of 'shoal trace' has to
 // name what drops the packet.
 func TestTrace(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "ittrc", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=auto"}})
 	s.ok("node1", "shoal net create app")

@@ -65,7 +65,6 @@ func (s site) steal(node string) *peer.Credentials {
 // tokens that are worth nothing, with a worker's and a removed node's key, and
 // with connections that take their time.
 func TestTrust(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "ittrust", lab.Options{Nodes: 3, Managers: 1})
 	s.ok("node1", "shoal net create app")
@@ -338,7 +337,6 @@ func (s site) nodeIDs() (out [][2]string) {
 // TestAutolock: what managers keep on their disks can't be read without the
 // unlock key, which a manager asks for after a start.
 func TestAutolock(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itlock", lab.Options{Nodes: 3, NoInit: true})
 	out := s.ok("node1", "shoal init --autolock --advertise-addr 172.30.0.1")
@@ -427,7 +425,6 @@ func TestAutolock(t *testing.T) {
 // one when there is room again: with its certificate kept, with a lock, and shown to the
 // others as what it is. It went on as a worker for them, and waited for ever.
 func TestPromotedWithAFullDisk(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itfull", lab.Options{Nodes: 2, NoInit: true})
 	s.ok("node1", "shoal init --autolock --advertise-addr 172.30.0.1")

@@ -18,7 +18,6 @@ import (
 
 // TestTutorial runs the commands of docs/tutorial.md in one shell, and compares their output with the page.
 func TestTutorial(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	needContainers(t, "redis-cli")
 	page, err := os.ReadFile(filepath.Join(repo, "docs/tutorial.md"))

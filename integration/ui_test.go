@@ -18,7 +18,6 @@ import (
 
 // TestPage uses the page in Chromium, on a cluster with faults: see ui/web/test/lab.mjs.
 func TestPage(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "itpage", lab.Options{Nodes: 5, AgentArgs: []string{"--ui-addr", ":9948"}})
 	s.fails("node4", "open the page on a manager", "shoal ui")

@@ -19,7 +19,6 @@ import (
 // TestAddressOnLoopback: nodes have their address on lo, like hosts that are routed by BGP. The
 // tasks' MTU, the host bypass and doctor's advice follow the device that sends.
 func TestAddressOnLoopback(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "lo", lab.Options{Nodes: 2, NoInit: true})
 	for _, n := range nodes[:2] {

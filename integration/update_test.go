@@ -9,7 +9,6 @@ import (
 // back by itself, while requests come: none is lost. What can't be placed or can't run
 // twice pauses, and leaves what runs.
 func TestUpdatePolicies(t *testing.T) {
-	onlyNative(t) // of the data path, vip's suite has it in the VM, where this takes minutes
 	s := shared(t)
 	s.whoami("web", 3, "--update-monitor 1s --rollback-monitor 1s --env V=1")
 	s.ok("node1", "shoal run -d --name c1 -- %s/load -for 30m -rate 50 -timeout 1s http://web/", bin)

@@ -37,7 +37,6 @@ func boxWith(t *testing.T, busybox string, volumes []string, files ...imagefile.
 // TestMounts: what is mounted in a container is at its place, whatever else is mounted above
 // it, below it, or at the same place under another name.
 func TestMounts(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "mo", lab.Options{Nodes: 1, Containers: true})
 	dir := func(name string) imagefile.File { return imagefile.File{Name: name, Mode: 0o755} }
@@ -96,7 +95,6 @@ func TestMounts(t *testing.T) {
 // TestVolumes: replicas that start with a new volume find all of the image's files in it, what
 // is read-only is so with all that is below, volumes have options, and a backup is whole.
 func TestVolumes(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "vo", lab.Options{Nodes: 2, Containers: true})
 	files := []imagefile.File{{Name: "seed", Mode: 0o750}}

@@ -61,7 +61,6 @@ func (s site) says(line string, texts ...string) {
 // TestReplicaStaysWithItsVolume follows a replica through a crash, a move, drains and its node's death. It appends a
 // line to a file whenever it starts.
 func TestReplicaStaysWithItsVolume(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := own(t, "vm", lab.Options{Nodes: 3, Managers: 1, Containers: true})
 	s.ok("node1", "shoal image load -i %s", boxWith(t, needContainers(t), nil).archive(t, "box:1"))
@@ -168,7 +167,6 @@ volumes: {data: {}}
 
 // TestVolumesOfAnEarlierVersion upgrades a cluster that has a service with a volume.
 func TestVolumesOfAnEarlierVersion(t *testing.T) {
-	onlyNative(t)
 	t.Parallel()
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(versionstest.Build(t, repo, versionstest.Released, "shoal", ""))
