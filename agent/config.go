@@ -265,6 +265,5 @@ type Prober = paths.Prober
 // NodeHeader is peer's.
 const NodeHeader = peer.NodeHeader
 
-// ExitHeader, of an error of Exec, is the exit status of what did not come to
-// run.
+// ExitHeader is the header of an error of Exec that has the exit status of a program that did not start.
 const ExitHeader = nodeapi.ExitHeader
