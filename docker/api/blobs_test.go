@@ -28,7 +28,9 @@ func TestSecrets(t *testing.T) {
 	n.lists(func(f moby.Filters) ([]string, error) {
 		got, err := n.SecretList(ctx, moby.SecretListOptions{Filters: f})
 		return namesOf(got.Items, func(s swarm.Secret) string { return s.Spec.Name + string(s.Spec.Data) }), err
-	}, map[string]string{"": "pw pw2", "name=pw": "pw pw2", "names=pw": "pw", "id=" + made.ID: "pw", "label=team=b": "pw2"})
+	}, map[string]string{
+		"": "pw pw2", "name=pw": "pw pw2", "names=pw": "pw", "id=" + made.ID: "pw", "label=team=b": "pw2",
+	})
 
 	inspect := func() (moby.SecretInspectResult, error) {
 		return n.SecretInspect(ctx, "pw", moby.SecretInspectOptions{})

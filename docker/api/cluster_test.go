@@ -49,10 +49,10 @@ func (registry) Resolve(_ context.Context, image, _ string) (string, error) {
 // testNode is Docker's own client at the API of a real agent, whose kernel and programs are fakes.
 type testNode struct {
 	*moby.Client
-	t     *testing.T
-	own   *client.Client
-	addr  netip.AddrPort // of the control port
-	state atomic.Int32 // the status code of the last response
+	t    *testing.T
+	own  *client.Client
+	addr netip.AddrPort // of the control port
+	code atomic.Int32   // the status code of the last response
 }
 
 // statusWriter records the status code of a response.
@@ -116,7 +116,7 @@ func newNode(t *testing.T, name string) *testNode {
 	t.Cleanup(func() { cancel(); <-done })
 	handler := New(n.own, "1.2.3", log)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		handler.ServeHTTP(statusWriter{w, &n.state}, r)
+		handler.ServeHTTP(statusWriter{w, &n.code}, r)
 	}))
 	t.Cleanup(server.Close)
 	n.Client, err = moby.New(moby.WithHost("tcp://" + server.Listener.Addr().String()))
@@ -166,7 +166,7 @@ func (n *testNode) await(what string, check func() error) {
 // succeeds checks that the last request had no error, and its status code.
 func (n *testNode) succeeds(code int, err error) {
 	n.t.Helper()
-	if got := int(n.state.Load()); err != nil || got != code {
+	if got := int(n.code.Load()); err != nil || got != code {
 		n.t.Fatalf("status %d, %v; want %d", got, err, code)
 	}
 }
@@ -174,7 +174,7 @@ func (n *testNode) succeeds(code int, err error) {
 // fails checks the status code and the error of the last request.
 func (n *testNode) fails(code int, text string, err error) {
 	n.t.Helper()
-	if got := int(n.state.Load()); err == nil || got != code || !strings.Contains(err.Error(), text) {
+	if got := int(n.code.Load()); err == nil || got != code || !strings.Contains(err.Error(), text) {
 		n.t.Errorf("status %d, %v; want %d with %q", got, err, code, text)
 	}
 }

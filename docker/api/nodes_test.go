@@ -37,7 +37,7 @@ func TestNodes(t *testing.T) {
 	update := func(s swarm.NodeSpec) (err error) {
 		n.await("an update has the current version", func() error {
 			err = errOf(n.NodeUpdate(ctx, "n2", moby.NodeUpdateOptions{Version: node("n2").Version, Spec: s}))
-			if n.state.Load() == http.StatusInternalServerError {
+			if n.code.Load() == http.StatusInternalServerError {
 				return err
 			}
 			return nil

@@ -27,7 +27,8 @@ func TestServiceCreate(t *testing.T) {
 	c.Ulimits = []*container.Ulimit{{Name: "nofile", Soft: 10, Hard: 20}}
 	id := n.create(s)
 
-	c.Image, c.Isolation, s.TaskTemplate.Runtime, s.TaskTemplate.Networks[0].Target = "box:1@"+digest, "default", "container", app
+	c.Image, c.Isolation = "box:1@"+digest, "default"
+	s.TaskTemplate.Runtime, s.TaskTemplate.Networks[0].Target = "container", app
 	s.EndpointSpec.Mode, s.EndpointSpec.Ports[0].Protocol, s.EndpointSpec.Ports[0].PublishMode = "vip", "tcp", "ingress"
 	for _, ref := range []string{id, id[:8], "web"} {
 		sameJSON(t, "the spec of "+ref, n.service(ref).Spec, s)
@@ -56,8 +57,8 @@ func TestServiceCreate(t *testing.T) {
 	}
 
 	n.succeeds(http.StatusOK, errOf(n.ServiceRemove(ctx, "web", moby.ServiceRemoveOptions{})))
-	n.fails(http.StatusNotFound, "service web not found", errOf(n.ServiceInspect(ctx, "web", moby.ServiceInspectOptions{})))
-	n.fails(http.StatusNotFound, "service web not found", errOf(n.ServiceRemove(ctx, "web", moby.ServiceRemoveOptions{})))
+	n.fails(404, "service web not found", errOf(n.ServiceInspect(ctx, "web", moby.ServiceInspectOptions{})))
+	n.fails(404, "service web not found", errOf(n.ServiceRemove(ctx, "web", moby.ServiceRemoveOptions{})))
 }
 
 func TestServiceRefusals(t *testing.T) {
@@ -138,7 +139,8 @@ func TestServicesAndTheirTasks(t *testing.T) {
 	n, ctx := newManager(t), t.Context()
 	app := n.overlay("app", moby.NetworkCreateOptions{})
 	web, agent, job := replicated("web", 2), replicated("watch", 0), replicated("job", 0)
-	web.Labels, web.TaskTemplate.Networks = map[string]string{"tier": "front"}, []swarm.NetworkAttachmentConfig{{Target: app}}
+	web.Labels = map[string]string{"tier": "front"}
+	web.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: app}}
 	agent.Mode, agent.Labels = swarm.ServiceMode{Global: &swarm.GlobalService{}}, map[string]string{"tier": "back"}
 	job.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
 	id := n.create(web)
@@ -171,11 +173,11 @@ func TestServicesAndTheirTasks(t *testing.T) {
 	one, err := n.TaskInspect(ctx, task.ID, moby.TaskInspectOptions{})
 	must(t, err)
 	sameJSON(t, "the task's spec", one.Task.Spec, task.Spec)
-	on := one.Task.NetworksAttachments
-	if len(on) != 1 || on[0].Network.Spec.Name != "app" || !n.service(id).Endpoint.VirtualIPs[0].Addr.Overlaps(on[0].Addresses[0]) {
+	on, vip := one.Task.NetworksAttachments, n.service(id).Endpoint.VirtualIPs[0].Addr
+	if len(on) != 1 || on[0].Network.Spec.Name != "app" || !vip.Overlaps(on[0].Addresses[0]) {
 		t.Fatalf("the task's networks: %+v", on)
 	}
-	n.fails(http.StatusNotFound, "task nosuch not found", errOf(n.TaskInspect(ctx, "nosuch", moby.TaskInspectOptions{})))
+	n.fails(404, "task nosuch not found", errOf(n.TaskInspect(ctx, "nosuch", moby.TaskInspectOptions{})))
 
 	box, err := n.ContainerInspect(ctx, one.Task.Status.ContainerStatus.ContainerID, moby.ContainerInspectOptions{})
 	must(t, err)
@@ -184,7 +186,8 @@ func TestServicesAndTheirTasks(t *testing.T) {
 		t.Errorf("the task's container: %s", box.Raw)
 	}
 	network, err := n.NetworkInspect(ctx, "app", moby.NetworkInspectOptions{})
-	if must(t, err); len(network.Network.Containers) != 2 || network.Network.Containers[task.ID].IPv4Address != on[0].Addresses[0] {
-		t.Errorf("the network's containers: %v", network.Network.Containers)
+	must(t, err)
+	if all := network.Network.Containers; len(all) != 2 || all[task.ID].IPv4Address != on[0].Addresses[0] {
+		t.Errorf("the network's containers: %v", all)
 	}
 }

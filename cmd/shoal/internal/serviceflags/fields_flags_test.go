@@ -62,7 +62,8 @@ func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "logins")
 	if err == nil {
 		defer os.RemoveAll(dir)
-		err = os.WriteFile(filepath.Join(dir, config.ConfigFileName), []byte(`{"auths": {"r.test": {"auth": "YTpi"}}}`), 0o600)
+		const logins = `{"auths": {"r.test": {"auth": "YTpi"}}}`
+		err = os.WriteFile(filepath.Join(dir, config.ConfigFileName), []byte(logins), 0o600)
 	}
 	if err != nil {
 		panic(err)
@@ -129,7 +130,7 @@ func update(t *testing.T, was spec.ServiceSpec, line []string) (spec.ServiceSpec
 }
 
 func createExamples(t *testing.T) []example {
-	out := flagExamples(t, serviceflags.Create, func(base []string, _ spec.ServiceSpec, flag string) (spec.ServiceSpec, error) {
+	out := flagExamples(t, serviceflags.Create, func(base []string, flag string) (spec.ServiceSpec, error) {
 		return create(append(slices.Clip(base), flag))
 	})
 	before, err := create(strings.Fields("--name web other"))
@@ -141,14 +142,18 @@ func createExamples(t *testing.T) []example {
 }
 
 func updateExamples(t *testing.T) []example {
-	return flagExamples(t, serviceflags.Update, func(_ []string, was spec.ServiceSpec, flag string) (spec.ServiceSpec, error) {
+	return flagExamples(t, serviceflags.Update, func(base []string, flag string) (spec.ServiceSpec, error) {
+		was, err := create(base)
+		if err != nil {
+			return was, err
+		}
 		return update(t, was, []string{flag})
 	})
 }
 
 // flagExamples tries each flag of a command with values, and returns what those do that change a service.
 func flagExamples(t *testing.T, command serviceflags.Command,
-	apply func(base []string, was spec.ServiceSpec, flag string) (spec.ServiceSpec, error),
+	apply func(base []string, flag string) (spec.ServiceSpec, error),
 ) (out []example) {
 	var specs []spec.ServiceSpec
 	for _, base := range bases {
@@ -164,8 +169,7 @@ func flagExamples(t *testing.T, command serviceflags.Command,
 		found := 0
 		for i := 0; i < len(bases) && found == 0; i++ {
 			for _, value := range valuesFor(flag) {
-				input := "--" + flag.Name + "=" + value
-				after, err := apply(bases[i], specs[i], input)
+				after, err := apply(bases[i], "--"+flag.Name+"="+value)
 				if err != nil || reflect.DeepEqual(after, specs[i]) {
 					continue
 				}

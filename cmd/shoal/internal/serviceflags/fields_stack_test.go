@@ -50,7 +50,8 @@ func deployKey(t *testing.T, path string, value any) ([]spec.ServiceSpec, error)
 	for _, key := range slices.Backward(keys[1:]) {
 		value = map[string]any{key: value}
 	}
-	text, err := json.Marshal(map[string]any{"services": map[string]any{"plain": map[string]any{"image": "plain", keys[0]: value}}})
+	service := map[string]any{"image": "plain", keys[0]: value}
+	text, err := json.Marshal(map[string]any{"services": map[string]any{"plain": service}})
 	if err != nil {
 		t.Fatal(err)
 	}
