@@ -114,7 +114,13 @@ func TestServiceUpdate(t *testing.T) {
 	sameJSON(t, "after an update without a change", n.service("web"), first)
 
 	n.succeeds(http.StatusOK, update(func(o options) { o.Spec.TaskTemplate.ContainerSpec.Image = "box:2" }))
-	second := n.service("web")
+	var second swarm.Service
+	n.await("the update ends, and no longer changes the version", func() error {
+		if second = n.service("web"); second.UpdateStatus != nil && second.UpdateStatus.State != "completed" {
+			return fmt.Errorf("%+v", second.UpdateStatus)
+		}
+		return nil
+	})
 	sameJSON(t, "the image", second.Spec.TaskTemplate.ContainerSpec.Image, "box:2@"+digest)
 	sameJSON(t, "the previous spec", second.PreviousSpec, first.Spec)
 	own, err := n.own.Services(ctx, "web")
