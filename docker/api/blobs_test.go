@@ -17,11 +17,11 @@ func TestSecrets(t *testing.T) {
 	create := func(s swarm.SecretSpec) (moby.SecretCreateResult, error) {
 		return n.SecretCreate(ctx, moby.SecretCreateOptions{Spec: s})
 	}
-	pw := swarm.SecretSpec{Annotations: annotated("pw", "a"), Data: []byte("hush")}
+	pw := swarm.SecretSpec{Annotations: annotated("p-w", "a"), Data: []byte("hush")}
 	made, err := create(pw)
 	n.succeeds(http.StatusCreated, err)
-	must(t, errOf(create(swarm.SecretSpec{Annotations: annotated("pw2", "b"), Data: pw.Data})))
-	n.fails(409, "secret pw already exists", errOf(create(pw)))
+	must(t, errOf(create(swarm.SecretSpec{Annotations: annotated("p-w2", "b"), Data: pw.Data})))
+	n.fails(409, "secret p-w already exists", errOf(create(pw)))
 	n.fails(400, "empty", errOf(create(swarm.SecretSpec{Annotations: annotated("x", "")})))
 	n.fails(413, "more than", errOf(create(swarm.SecretSpec{Data: make([]byte, maxBody*3/4+1)})))
 	n.fails(501, "secret driver vault", errOf(create(swarm.SecretSpec{Driver: &swarm.Driver{Name: "vault"}})))
@@ -29,33 +29,33 @@ func TestSecrets(t *testing.T) {
 		got, err := n.SecretList(ctx, moby.SecretListOptions{Filters: f})
 		return namesOf(got.Items, func(s swarm.Secret) string { return s.Spec.Name + string(s.Spec.Data) }), err
 	}, map[string]string{
-		"": "pw pw2", "name=pw": "pw pw2", "names=pw": "pw", "id=" + made.ID: "pw", "label=team=b": "pw2",
+		"": "p-w p-w2", "name=p-w": "p-w p-w2", "names=p-w": "p-w", "id=" + made.ID: "p-w", "label=team=b": "p-w2",
 	})
 
 	inspect := func() (moby.SecretInspectResult, error) {
-		return n.SecretInspect(ctx, "pw", moby.SecretInspectOptions{})
+		return n.SecretInspect(ctx, "p-w", moby.SecretInspectOptions{})
 	}
 	update := func(name, team, data string) error {
 		is, err := inspect()
 		must(t, err)
-		return errOf(n.SecretUpdate(ctx, "pw", moby.SecretUpdateOptions{Version: is.Secret.Version,
+		return errOf(n.SecretUpdate(ctx, "p-w", moby.SecretUpdateOptions{Version: is.Secret.Version,
 			Spec: swarm.SecretSpec{Annotations: annotated(name, team), Data: []byte(data)}}))
 	}
-	n.succeeds(http.StatusOK, update("pw", "c", "hush"))
+	n.succeeds(http.StatusOK, update("p-w", "c", "hush"))
 	n.fails(400, "only updates to Labels are allowed", update("other", "d", ""))
-	n.fails(400, "data", update("pw", "d", "other"))
+	n.fails(400, "data", update("p-w", "d", "other"))
 	got, err := inspect()
 	must(t, err)
-	sameJSON(t, "the secret, without its data", got.Secret.Spec, swarm.SecretSpec{Annotations: annotated("pw", "c")})
+	sameJSON(t, "the secret, without its data", got.Secret.Spec, swarm.SecretSpec{Annotations: annotated("p-w", "c")})
 
 	s := replicated("web", 0)
 	s.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{
-		{SecretID: made.ID, SecretName: "pw", File: &swarm.SecretReferenceFileTarget{Name: "pw", Mode: 0o400}}}
+		{SecretID: made.ID, SecretName: "p-w", File: &swarm.SecretReferenceFileTarget{Name: "p-w", Mode: 0o400}}}
 	n.create(s)
-	n.fails(400, "web", errOf(n.SecretRemove(ctx, "pw", moby.SecretRemoveOptions{})))
+	n.fails(400, "web", errOf(n.SecretRemove(ctx, "p-w", moby.SecretRemoveOptions{})))
 	must(t, errOf(n.ServiceRemove(ctx, "web", moby.ServiceRemoveOptions{})))
-	n.succeeds(http.StatusNoContent, errOf(n.SecretRemove(ctx, "pw", moby.SecretRemoveOptions{})))
-	n.fails(404, "secret pw not found", errOf(inspect()))
+	n.succeeds(http.StatusNoContent, errOf(n.SecretRemove(ctx, "p-w", moby.SecretRemoveOptions{})))
+	n.fails(404, "secret p-w not found", errOf(inspect()))
 }
 
 func TestConfigs(t *testing.T) {

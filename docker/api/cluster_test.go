@@ -94,7 +94,8 @@ func freePort(t *testing.T) int {
 	return 0
 }
 
-// newNode starts an agent that is in no cluster.
+// newNode starts an agent that is in no cluster. A name also finds an object whose random ID starts with it, so the
+// names that a test expects to be missing have a hyphen or many letters.
 func newNode(t *testing.T, name string) *testNode {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -126,11 +127,11 @@ func newNode(t *testing.T, name string) *testNode {
 	return n
 }
 
-// newManager starts the only node of a cluster, n1. The test runs in parallel with others.
+// newManager starts the only node of a cluster, n-1. The test runs in parallel with others.
 func newManager(t *testing.T) *testNode {
 	t.Helper()
 	t.Parallel()
-	n := newNode(t, "n1")
+	n := newNode(t, "n-1")
 	must(t, errOf(n.SwarmInit(t.Context(), moby.SwarmInitOptions{})))
 	n.await("the cluster keeps posted specs", func() error {
 		m, err := New(n.own, "", nil).info(t.Context())

@@ -47,7 +47,7 @@ func TestNetworkCreate(t *testing.T) {
 		n.fails(c.code, c.text, errOf(n.NetworkCreate(ctx, c.name, c.with)))
 	}
 	n.succeeds(http.StatusNoContent, errOf(n.NetworkRemove(ctx, id, moby.NetworkRemoveOptions{})))
-	n.fails(404, "network app not found", errOf(n.NetworkRemove(ctx, "app", moby.NetworkRemoveOptions{})))
+	n.fails(404, "network "+id+" not found", errOf(n.NetworkRemove(ctx, id, moby.NetworkRemoveOptions{})))
 }
 
 func TestNetworksInUse(t *testing.T) {
@@ -69,7 +69,8 @@ func TestNetworksInUse(t *testing.T) {
 	})
 	n.fails(400, "invalid type filter: 'own'", errOf(list(filter("type=own"))))
 	n.fails(400, "web", errOf(n.NetworkRemove(ctx, "used", moby.NetworkRemoveOptions{})))
-	n.fails(404, "network x not found", errOf(n.NetworkConnect(ctx, "x", moby.NetworkConnectOptions{Container: "c"})))
+	connect := moby.NetworkConnectOptions{Container: "no-such"}
+	n.fails(404, "network no-net not found", errOf(n.NetworkConnect(ctx, "no-net", connect)))
 	n.fails(404, "nosuch", errOf(n.NetworkDisconnect(ctx, id, moby.NetworkDisconnectOptions{Container: "nosuch"})))
 	for _, c := range [][2]string{{"label=team", "unused"}, {"", "near"}, {"", ""}} {
 		got, err := n.NetworkPrune(ctx, moby.NetworkPruneOptions{Filters: filter(c[0])})

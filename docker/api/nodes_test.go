@@ -10,7 +10,7 @@ import (
 
 func TestNodes(t *testing.T) {
 	n, ctx := newManager(t), t.Context()
-	worker := newNode(t, "n2")
+	worker := newNode(t, "n-2")
 	n.fails(503, "already part of a swarm", errOf(n.SwarmInit(ctx, moby.SwarmInitOptions{})))
 	worker.fails(503, `Use "docker swarm init"`, errOf(worker.NodeList(ctx, moby.NodeListOptions{})))
 	cluster, err := n.SwarmInspect(ctx, moby.SwarmInspectOptions{})
@@ -24,19 +24,19 @@ func TestNodes(t *testing.T) {
 		n.succeeds(http.StatusOK, err)
 		return got.Node
 	}
-	sameJSON(t, "the manager", node("n1").ManagerStatus,
+	sameJSON(t, "the manager", node("n-1").ManagerStatus,
 		swarm.ManagerStatus{Leader: true, Reachability: swarm.ReachabilityReachable, Addr: n.addr.String()})
-	sameJSON(t, "its root certificate", node("n1").Description.TLSInfo, cluster.Swarm.TLSInfo)
+	sameJSON(t, "its root certificate", node("n-1").Description.TLSInfo, cluster.Swarm.TLSInfo)
 	info, err := n.Info(ctx, moby.InfoOptions{})
 	must(t, err)
-	if s := info.Info.Swarm; s.NodeID != node("n1").ID || s.Nodes != 2 || s.Managers != 1 || !s.ControlAvailable {
+	if s := info.Info.Swarm; s.NodeID != node("n-1").ID || s.Nodes != 2 || s.Managers != 1 || !s.ControlAvailable {
 		t.Errorf("info: %+v", s)
 	}
 
 	// A node's own reports change its version, too. A client then reads the node again.
 	update := func(s swarm.NodeSpec) (err error) {
 		n.await("an update has the current version", func() error {
-			err = errOf(n.NodeUpdate(ctx, "n2", moby.NodeUpdateOptions{Version: node("n2").Version, Spec: s}))
+			err = errOf(n.NodeUpdate(ctx, "n-2", moby.NodeUpdateOptions{Version: node("n-2").Version, Spec: s}))
 			if n.code.Load() == http.StatusInternalServerError {
 				return err
 			}
@@ -47,24 +47,24 @@ func TestNodes(t *testing.T) {
 	want := swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityDrain}
 	for _, want.Labels = range []map[string]string{{"old": "1", "disk": "hdd"}, {"disk": "ssd"}} {
 		n.succeeds(http.StatusOK, update(want))
-		sameJSON(t, "the worker", node("n2").Spec, want)
+		sameJSON(t, "the worker", node("n-2").Spec, want)
 	}
 	n.fails(400, "asleep", update(swarm.NodeSpec{Availability: "asleep"}))
-	n.fails(500, "update out of sequence", errOf(n.NodeUpdate(ctx, "n2", moby.NodeUpdateOptions{Spec: want})))
+	n.fails(500, "update out of sequence", errOf(n.NodeUpdate(ctx, "n-2", moby.NodeUpdateOptions{Spec: want})))
 
 	list := func(f moby.Filters) ([]string, error) {
 		got, err := n.NodeList(ctx, moby.NodeListOptions{Filters: f})
 		return namesOf(got.Items, func(n swarm.Node) string { return n.Description.Hostname }), err
 	}
 	n.lists(list, map[string]string{
-		"": "n1 n2", "role=manager": "n1", "role=worker": "n2", "name=n2": "n2", "id=" + node("n1").ID: "n1",
-		"node.label=disk=ssd": "n2", "label=disk": "", "membership=accepted": "n1 n2", "membership=pending": "",
+		"": "n-1 n-2", "role=manager": "n-1", "role=worker": "n-2", "name=n-2": "n-2", "id=" + node("n-1").ID: "n-1",
+		"node.label=disk=ssd": "n-2", "label=disk": "", "membership=accepted": "n-1 n-2", "membership=pending": "",
 	})
 	n.fails(400, "invalid role filter: 'boss'", errOf(list(filter("role=boss"))))
 
-	n.fails(400, "--force", errOf(n.NodeRemove(ctx, "n2", moby.NodeRemoveOptions{})))
-	n.succeeds(http.StatusOK, errOf(n.NodeRemove(ctx, "n2", moby.NodeRemoveOptions{Force: true})))
-	n.fails(404, "node n2 not found", errOf(n.NodeInspect(ctx, "n2", moby.NodeInspectOptions{})))
+	n.fails(400, "--force", errOf(n.NodeRemove(ctx, "n-2", moby.NodeRemoveOptions{})))
+	n.succeeds(http.StatusOK, errOf(n.NodeRemove(ctx, "n-2", moby.NodeRemoveOptions{Force: true})))
+	n.fails(404, "node n-2 not found", errOf(n.NodeInspect(ctx, "n-2", moby.NodeInspectOptions{})))
 }
 
 func TestSwarm(t *testing.T) {

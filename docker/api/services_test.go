@@ -57,8 +57,8 @@ func TestServiceCreate(t *testing.T) {
 	}
 
 	n.succeeds(http.StatusOK, errOf(n.ServiceRemove(ctx, "web", moby.ServiceRemoveOptions{})))
-	n.fails(404, "service web not found", errOf(n.ServiceInspect(ctx, "web", moby.ServiceInspectOptions{})))
-	n.fails(404, "service web not found", errOf(n.ServiceRemove(ctx, "web", moby.ServiceRemoveOptions{})))
+	n.fails(404, "service "+id+" not found", errOf(n.ServiceInspect(ctx, id, moby.ServiceInspectOptions{})))
+	n.fails(404, "service "+id+" not found", errOf(n.ServiceRemove(ctx, id, moby.ServiceRemoveOptions{})))
 }
 
 func TestServiceRefusals(t *testing.T) {
@@ -134,7 +134,7 @@ func TestServiceUpdate(t *testing.T) {
 		o.Spec.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
 	}))
 	n.fails(400, "unrecognized rollback option next", update(func(o options) { o.Rollback = "next" }))
-	n.fails(404, "service db not found", errOf(n.ServiceUpdate(ctx, "db", moby.ServiceUpdateOptions{Spec: first.Spec})))
+	n.fails(404, "service no-db not found", errOf(n.ServiceUpdate(ctx, "no-db", moby.ServiceUpdateOptions{})))
 	sameJSON(t, "after the refusals", n.service("web").Spec, second.Spec)
 
 	n.succeeds(http.StatusOK, update(func(o options) { o.Rollback = "previous" }))
@@ -151,9 +151,12 @@ func TestServicesAndTheirTasks(t *testing.T) {
 	job.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
 	id := n.create(web)
 	names := map[string]string{id: "web", n.create(agent): "watch", n.create(job): "job"}
-	task := n.running("web", 2)[0]
-	n.running("watch", 1)
-	n.running("job", 1)
+	for other := range names {
+		if other != id {
+			n.running(other, 1)
+		}
+	}
+	task := n.running(id, 2)[0]
 
 	n.lists(func(f moby.Filters) ([]string, error) {
 		got, err := n.ServiceList(ctx, moby.ServiceListOptions{Filters: f})
@@ -168,9 +171,10 @@ func TestServicesAndTheirTasks(t *testing.T) {
 		got, err := n.TaskList(ctx, moby.TaskListOptions{Filters: f})
 		return namesOf(got.Items, func(t swarm.Task) string { return fmt.Sprint(names[t.ServiceID], ".", t.Slot) }), err
 	}, map[string]string{
-		"": all, "service=web": "web.1 web.2", "service=" + id: "web.1 web.2", "name=web.2": "web.2",
-		"id=" + task.ID: fmt.Sprint("web.", task.Slot), "label=tier=back": "watch.0", "node=n1": all, "node=n2": "",
-		"node=" + task.NodeID: all, "desired-state=running": all, "desired-state=shutdown": "", "_up-to-date=true": all,
+		"": all, "service=watch": "watch.0", "service=" + id: "web.1 web.2", "name=web.2": "web.2",
+		"id=" + task.ID: fmt.Sprint("web.", task.Slot), "label=tier=back": "watch.0", "node=n-1": all,
+		"node=n-2": "", "node=" + task.NodeID: all, "desired-state=running": all, "desired-state=shutdown": "",
+		"_up-to-date=true": all,
 	})
 	counted, err := n.ServiceList(ctx, moby.ServiceListOptions{Filters: filter("name=web"), Status: true})
 	must(t, err)
