@@ -39,8 +39,9 @@ const referenceWidth = 110
 func reference(root *cobra.Command) string {
 	var page strings.Builder
 	page.WriteString("# Commands\n\n<!-- 'make generate' writes this page from the help texts in cmd/shoal. -->\n\n" +
-		"This page has the help of every command, as `--help` prints it. [cli.md](cli.md) describes what all commands\n" +
-		"share, such as output formats and exit statuses.\n\n| command | what it does | subcommands |\n|---|---|---|\n")
+		"This page has the help of every command, as `--help` prints it. [cli.md](cli.md) describes what all\n" +
+		"commands share, such as output formats and exit statuses.\n\n" +
+		"| command | what it does | subcommands |\n|---|---|---|\n")
 	for _, cmd := range shown(root) {
 		var verbs []string
 		for _, sub := range shown(cmd) {

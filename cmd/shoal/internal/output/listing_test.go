@@ -123,7 +123,7 @@ func TestLabelsThatAreNotThere(t *testing.T) {
 		"{{.Spec.Labels.a}}":                  "b",
 		"{{.Spec.Name}}: {{.Spec.Labels.no}}": "web: <no value>",
 		"{{index .Spec.Labels \"no\"}}.":      ".",
-		"{{.Spec.Nmae}}":                      "",
+		"{{.Spec.Title}}":                     "",
 		"{{.Labels.a}}":                       "",
 	} {
 		tmpl, err := NewTemplate(format)

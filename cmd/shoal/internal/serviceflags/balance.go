@@ -16,7 +16,10 @@ var balanceSettings = []setting{
 	value[string]{
 		name: "affinity", attached: true, def: "none",
 		help: "keep a client at one replica: client-ip[=DURATION] (1h without a duration), or none",
-		set:  inBalance(func(b *spec.Balance, s string) (err error) { b.Affinity, err = spec.ParseAffinity(s); return }),
+		set: inBalance(func(b *spec.Balance, s string) (err error) {
+			b.Affinity, err = spec.ParseAffinity(s)
+			return err
+		}),
 	},
 	value[string]{
 		name: "weight-label", attached: true, def: "none",

@@ -24,7 +24,7 @@ var containerSettings = []setting{
 	},
 	value[string]{
 		name: "entrypoint", on: Run, help: "overwrite the image's entrypoint with this program",
-		set: inContainer(func(c *spec.Container, program string) error { c.Entrypoint = []string{program}; return nil }),
+		set: inContainer(func(c *spec.Container, path string) error { c.Entrypoint = []string{path}; return nil }),
 	},
 	value[bool]{
 		name: "init", on: tasks, help: "run an init inside the container that forwards signals and reaps processes",

@@ -82,8 +82,9 @@ func TestUpdateGivesWhatCreateGives(t *testing.T) {
 func TestUpdateWithoutChange(t *testing.T) {
 	was := mustCreate(t, "--limit-cpu 1 --health-cmd true")
 	for line, want := range map[string]bool{
-		"": false, "--force=false": false, "--with-registry-auth": false, "--limit-cpu 1": false, "--health-cmd true": false,
-		"--force": true, "--limit-cpu 2": true, "--replicas 1": true, "--env-rm MISSING": true, "-- sleep 1": true,
+		"": false, "--force=false": false, "--with-registry-auth": false, "--limit-cpu 1": false,
+		"--health-cmd true": false,
+		"--force":           true, "--limit-cpu 2": true, "--replicas 1": true, "--env-rm MISSING": true, "-- sleep 1": true,
 	} {
 		if _, changed, err := updated(t, was, line); err != nil || changed != want {
 			t.Errorf("%q: changed is %t (%v), want %t", line, changed, err, want)
@@ -106,7 +107,8 @@ func TestBothSpellingsOfHost(t *testing.T) {
 }
 
 func TestAttachmentFlags(t *testing.T) {
-	got := mustCreate(t, "--network a --network name=b,alias=x,alias=y,ip=10.0.0.9 --network-alias all --vip 10.1.0.1").Networks
+	got := mustCreate(t, "--network a --network name=b,alias=x,alias=y,ip=10.0.0.9 "+
+		"--network-alias all --vip 10.1.0.1").Networks
 	if len(got) != 2 {
 		t.Fatal(got)
 	}

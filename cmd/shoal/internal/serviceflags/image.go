@@ -23,8 +23,9 @@ var imageSettings = []setting{
 		set: setRegistryAuth,
 	},
 	value[bool]{
-		name: "no-resolve-image", passive: true, help: "don't query the registry to pin the image to its current digest",
-		set: func(d *draft, keep bool) error { d.flags.noResolve = keep; return nil },
+		name: "no-resolve-image", passive: true,
+		help: "don't query the registry to pin the image to its current digest",
+		set:  func(d *draft, keep bool) error { d.flags.noResolve = keep; return nil },
 	},
 	// An update contacts the registry only when all other flags are valid.
 	value[string]{name: "image", on: Update, help: "service image", update: variant{order: late}, set: replaceImage},

@@ -15,7 +15,9 @@ var mountSettings = []setting{
 		rm:  variant{help: "remove a mount by its target (repeatable)"},
 		put: addMounts(spec.ParseMount),
 		remove: inContainer(func(c *spec.Container, targets []string) error {
-			c.Mounts = slices.DeleteFunc(c.Mounts, func(m spec.Mount) bool { return slices.ContainsFunc(targets, m.At) })
+			c.Mounts = slices.DeleteFunc(c.Mounts, func(m spec.Mount) bool {
+				return slices.ContainsFunc(targets, m.At)
+			})
 			return nil
 		}),
 	},

@@ -24,8 +24,9 @@ var networkSettings = []setting{
 		put:  addNetworks, remove: removeNetworks,
 	},
 	list{
-		name: "network-alias", on: tasks, commas: true, attached: true, help: "add an alias on each network (repeatable)",
-		add: variant{help: "add an alias on every network of the service"},
+		name: "network-alias", on: tasks, commas: true, attached: true,
+		help: "add an alias on each network (repeatable)",
+		add:  variant{help: "add an alias on every network of the service"},
 		// A network that the same update adds keeps the aliases that come with it.
 		rm:     variant{help: "remove an alias from every network of the service", order: early},
 		put:    addAliases,

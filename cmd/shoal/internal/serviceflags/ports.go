@@ -14,8 +14,8 @@ var portSettings = []setting{
 	list{
 		name: "publish", short: "p", on: tasks, attached: true,
 		help: "publish a port or a range: TARGET, PUBLISHED:TARGET or ADDRESS:PUBLISHED:TARGET, with an optional " +
-			"/PROTOCOL; or published=PORT,target=PORT with protocol=tcp|udp|sctp, mode=ingress|host|local or nat=true, " +
-			"separated by commas (repeatable)",
+			"/PROTOCOL; or published=PORT,target=PORT with protocol=tcp|udp|sctp, mode=ingress|host|local " +
+			"or nat=true, separated by commas (repeatable)",
 		run: variant{help: "publish a port of the task on its node: TARGET, PUBLISHED:TARGET or " +
 			"ADDRESS:PUBLISHED:TARGET, with an optional /PROTOCOL (repeatable)"},
 		add: variant{help: "add or update a published port, as in 'svc create --publish'"},

@@ -50,7 +50,8 @@ func policySettings(kind string, field func(*shoalv1.ServiceSpec) **shoalv1.Upda
 	actions := spec.FailureActions(kind)
 	return []setting{
 		value[uint32]{
-			name: kind + "-parallelism", def: 1, help: "maximum number of tasks replaced simultaneously (0: all at once)",
+			name: kind + "-parallelism", def: 1,
+			help: "maximum number of tasks replaced simultaneously (0: all at once)",
 			set: func(d *draft, n uint32) error {
 				return change(d, func(u *spec.UpdateConfig) { u.Parallelism = int(min(n, spec.MaxReplicas)) })
 			},
@@ -81,7 +82,8 @@ func policySettings(kind string, field func(*shoalv1.ServiceSpec) **shoalv1.Upda
 		},
 		value[string]{
 			name: kind + "-order", choices: []string{spec.StartFirst, spec.StopFirst},
-			help: "replacement order: start-first (no lost requests) or stop-first (for programs that can't run twice); " +
+			help: "replacement order: start-first (no lost requests) " +
+				"or stop-first (for programs that can't run twice); " +
 				"default: start-first, or stop-first if tasks write to a volume or bind mount",
 			set: func(d *draft, order string) error {
 				// Managers of older versions refuse Overlap, so it is sent only if it matters.

@@ -75,7 +75,8 @@ func (v value[T]) declare(f *Flags) {
 	// Registering fails only for a flag that doesn't exist, or has a completion already.
 	switch {
 	case v.choices != nil:
-		_ = f.cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(v.choices, cobra.ShellCompDirectiveNoFileComp))
+		fixed := cobra.FixedCompletions(v.choices, cobra.ShellCompDirectiveNoFileComp)
+		_ = f.cmd.RegisterFlagCompletionFunc(name, fixed)
 	case own.offer != nil:
 		_ = f.cmd.RegisterFlagCompletionFunc(name, own.offer(f.agent))
 	case v.offer != nil:
