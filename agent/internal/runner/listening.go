@@ -11,7 +11,7 @@ import (
 )
 
 // watchListening puts a replica into the balancers when it listens, which Swarm
-// does before (1 request refused in each rolling update of PEERS.md), and takes one
+// does before (so that it refuses a request in each rolling update), and takes one
 // that no longer does out: what they would send it is refused. One that does not
 // within a time, 0: for ever, is given up.
 //
