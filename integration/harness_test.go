@@ -14,7 +14,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -298,17 +297,15 @@ func (s site) in(stdin, node string, args ...string) result {
 	ctx, cancel := context.WithTimeout(context.Background(), slow(2*time.Minute))
 	defer cancel()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(ctx, filepath.Join(bin, "shoal"), append([]string{"lab", "exec", "--name", s.Name, node, "--"}, args...)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errs
-	err := cmd.Run()
-	r := result{out.String(), errs.String(), 0}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		r.code = exit.ExitCode()
-	} else if err != nil {
-		s.Fatalf("%s: %v", strings.Join(args, " "), err)
+	l, err := lab.Open(s.Name) // as "shoal lab exec" does, without the cost of that process
+	if err != nil {
+		return result{err: "shoal: " + err.Error(), code: 1}
 	}
-	return r
+	code, err := l.Exec(ctx, node, args, strings.NewReader(stdin), &out, &errs)
+	if err != nil {
+		fmt.Fprintln(&errs, "shoal:", err)
+	}
+	return result{out.String(), errs.String(), code}
 }
 
 // on runs a command on a node.
@@ -354,16 +351,17 @@ func words(line string) []string {
 // eventually waits until fn has nothing to say.
 func (s site) eventually(d time.Duration, fn func() error) {
 	s.Helper()
-	deadline := time.Now().Add(d)
+	begun := time.Now()
 	for {
 		err := fn()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(begun) > d {
 			s.Fatalf("after %s: %v", d, err)
 		}
-		time.Sleep(20 * time.Millisecond)
+		// Most checks start a program, so long waits look less often.
+		time.Sleep(min(20*time.Millisecond+time.Since(begun)/8, slow(300*time.Millisecond)))
 	}
 }
 

@@ -41,7 +41,7 @@ func TestNoRequestIsLost(t *testing.T) {
 	s.awaitRunning("web", 3)
 
 	leader := s.leader()
-	st.note("the agent of leader "+leader+" dies")
+	st.note("the agent of leader " + leader + " dies")
 	if err := s.KillAgent(leader); err != nil {
 		t.Fatal(err)
 	}
