@@ -10,7 +10,7 @@ import (
 // TestImagesWithoutRegistry: an image that was loaded into one node runs on all.
 func TestImagesWithoutRegistry(t *testing.T) {
 	t.Parallel()
-	s := own(t, "lend", withRaceDetector(t, lab.Options{Nodes: 3, Managers: 1, Containers: true}))
+	s := own(t, "lend", lab.Options{Nodes: 3, Managers: 1, Containers: true})
 	one, two := web(t, "amd64", "one").archive(t, "localhost:5000/web:1"), web(t, "amd64", "two").archive(t, "localhost:5000/web:1")
 	s.ok("node1", "shoal image load -i %s", one)
 	s.ok("node1", "shoal net create app")

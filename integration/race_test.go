@@ -10,7 +10,7 @@ import (
 )
 
 // withRaceDetector gives a lab the shoal that "make bin/race/shoal" builds. Without that binary the lab has the
-// usual one, except under scripts/test.
+// usual one, except under scripts/test. It is linked dynamically, so "shoal exec" fails in containers.
 func withRaceDetector(t *testing.T, o lab.Options) lab.Options {
 	t.Helper()
 	path := filepath.Join(bin, "race", "shoal")
