@@ -39,7 +39,7 @@ kind: build deb ## three nodes in containers, and the demo on them
 setup: ## install the Debian packages that are missing
 	@scripts/setup
 
-test: ## a short test of each feature: vet, end to end, unit, virtual machine; one summary
+test: ## a short test of each feature: end to end, unit, virtual machine; one summary
 	@scripts/test
 
 test-all: ## every suite; fails if a test ran in none

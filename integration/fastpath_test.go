@@ -121,6 +121,7 @@ func TestHostBypass(t *testing.T) {
 // TestBusyNetwork: connections that take the shortcuts of a busy network are balanced in turn. None
 // fails when an agent is killed, or when the network gets rules and loses them.
 func TestBusyNetwork(t *testing.T) {
+	long(t)
 	t.Parallel()
 	s := own(t, "busy", lab.Options{Nodes: 2})
 	s.ok("node1", "shoal net create app")

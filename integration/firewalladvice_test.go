@@ -27,6 +27,7 @@ func (s site) followFirewallAdvice(node string) {
 // TestFirewallAdvice runs doctor's commands for firewalls. Afterwards a published port and the way
 // out work, and clients that are banned, before or later, get nothing.
 func TestFirewallAdvice(t *testing.T) {
+	long(t)
 	t.Parallel()
 	s := own(t, "itadv", lab.Options{Nodes: 1, IP: lab.Dual})
 	s.ok("node1", "shoal net create --subnet 10.77.0.0/24 --subnet fd77::/64 app")

@@ -109,6 +109,7 @@ func TestWhatImagesSay(t *testing.T) {
 // TestSharedNetwork: a program behind another's network has its addresses, names and host
 // name, also after that one was started again.
 func TestSharedNetwork(t *testing.T) {
+	long(t)
 	t.Parallel()
 	busybox := needContainers(t)
 	s := own(t, "nsh", lab.Options{Nodes: 2, Containers: true})

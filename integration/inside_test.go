@@ -42,6 +42,7 @@ const withUsr = "--mount type=bind,source=/usr,target=/usr,readonly"
 
 // TestInside: real programs find in their containers what Docker's give them.
 func TestInside(t *testing.T) {
+	long(t)
 	t.Parallel()
 	needContainers(t, "java", "dnsmasq", "dig", "nginx", "unshare")
 	s := own(t, "in", lab.Options{Nodes: 1, Containers: true})

@@ -170,6 +170,7 @@ func TestPodman(t *testing.T) {
 
 // TestCNITool: CNI's own tool is content with the plugin.
 func TestCNITool(t *testing.T) {
+	long(t)
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c --network app -- sleep 1000")

@@ -37,6 +37,7 @@ func boxWith(t *testing.T, busybox string, volumes []string, files ...imagefile.
 // TestMounts: what is mounted in a container is at its place, whatever else is mounted above
 // it, below it, or at the same place under another name.
 func TestMounts(t *testing.T) {
+	long(t)
 	t.Parallel()
 	s := own(t, "mo", lab.Options{Nodes: 1, Containers: true})
 	dir := func(name string) imagefile.File { return imagefile.File{Name: name, Mode: 0o755} }

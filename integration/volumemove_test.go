@@ -167,6 +167,7 @@ volumes: {data: {}}
 
 // TestVolumesOfAnEarlierVersion upgrades a cluster that has a service with a volume.
 func TestVolumesOfAnEarlierVersion(t *testing.T) {
+	long(t)
 	t.Parallel()
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(versionstest.Build(t, repo, versionstest.Released, "shoal", ""))

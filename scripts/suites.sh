@@ -1,10 +1,11 @@
-# The suites of scripts/test, which has the functions plain, sum, check, beside and finish.
+# The suites of scripts/test, which has the functions plain, sum, check, beside and finish, and lists
+# the chosen suites in $suites.
 # A suite records its results by sum or check. It returns another status than 0 if it couldn't run its tests.
 # shellcheck shell=bash
 
-# --- Checks of the source. They run beside the suites that follow, in the time that those leave.
+# --- Checks of the source. Each runs beside the suites that follow, in the time that those leave.
 
-suite_vet() { beside vet; }
+suite_vet() { beside in_turn vet; }
 vet() {
   check gofmt formatted
   check vet plain nice -n 19 go vet ./...
@@ -12,17 +13,16 @@ vet() {
 }
 formatted() { ! git ls-files '*.go' | grep -v '\.pb\.go$' | xargs gofmt -l | grep .; }
 
-suite_lint() { beside lint; }
+suite_lint() { beside in_turn lint; }
 lint() {
   check staticcheck plain nice -n 19 go tool staticcheck ./...
   check golangci-lint plain nice -n 19 scripts/lint
 }
 
-suite_compat() { beside check compat plain nice -n 19 scripts/compat check cross install; }
+suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat check cross install; }
 
-# Compiles the unit tests while the end-to-end tests wait for their labs.
-suite_compile() { beside compile; }
-compile() { nice -n 19 go list -race -test -export ./... >/dev/null; }
+# in_turn COMMAND... runs one check at a time. Side by side they would compile the same packages.
+in_turn() { { flock 9 && "$@"; } 9>"$work/turn"; }
 
 # --- Tests on this machine's kernel
 
@@ -46,11 +46,15 @@ units() { # LABEL [FLAG...]
 suite_e2e() {
   build_e2e || return
   local own
-  own=$(tests_calling 't.Parallel()' | awk 'NR % 8' | paste -sd'|') # the rest follows those that share a lab
+  own=$(tests_calling 't.Parallel()' | paste -sd'|')
+  [[ $suites != *" e2e unit "* ]] || beside compile_units
   beside e2e e2e -test.run "^($own)\$" -test.parallel 2
   e2e e2e -test.skip "^($own)\$" -test.parallel 1
   finish 1
 }
+
+# Uses the time in which end-to-end tests wait.
+compile_units() { nice -n 19 go list -race -test -export ./... >/dev/null; }
 
 # End-to-end tests that call long. long:2/4 runs the second of four parts.
 suite_long() {
