@@ -38,7 +38,7 @@ units() { # LABEL [FLAG...]
   # Those that take longest go first, else the last of them runs alone at the end.
   local first='/(runtime/process|gossip|control|fastpath/tc|ingress/nft)$' all
   all=$(go list ./... | grep -v '/integration$') || return
-  go test -json -vet=off -race -p 3 -timeout 20m "${@:2}" $(grep -E "$first" <<<"$all") $(grep -Ev "$first" <<<"$all") 2>&1 |
+  go test -json -vet=off -race -p 4 -timeout 20m "${@:2}" $(grep -E "$first" <<<"$all") $(grep -Ev "$first" <<<"$all") 2>&1 |
     sum "$1" || failed=1
 }
 
