@@ -109,7 +109,7 @@ tests_calling() {
 
 suite_vm() {
   guests vm \
-    'integration:TestIPVSUnderLoad TestFirstLight' \
+    'integration:TestIPVSUnderLoad' \
     -- \
     'integration:TestEncryptedTraffic' \
     'vip/ipvs:::-test.short' \
@@ -121,10 +121,10 @@ suite_vm() {
 
 suite_vm-long() {
   SHOAL_TEST_LONG=1 guests vm-long \
-    'integration:TestPublishedPort TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork' \
-    'vip/ipvs' \
+    'integration:TestFirstLight TestPublishedPort TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork' \
     -- \
     'integration:TestLimits TestContainersInGuest' \
+    'vip/ipvs' \
     "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$" \
     'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$'
 }
@@ -169,7 +169,8 @@ guest() {
   out=$(mktemp -d "$work/guest.XXXXXX")
   for job; do
     IFS=: read -r dir tests subtests flag <<<"$job"
-    script+=$(printf 'echo; echo vm-job %d; cd %q && %q -test.v=test2json -test.timeout %dm -test.run %q %s; ' $((++n)) \
+    n=$((n + 1))
+    script+=$(printf 'echo; echo vm-job %d; cd %q && %q -test.v=test2json -test.timeout %dm -test.run %q %s; ' $n \
       "$PWD/$dir" "$work/${dir//\//-}.guest" "$limit" "${tests:+^(${tests// /|})\$}${subtests:+/$subtests}" "$flag")
   done
   vm/run "${machine[@]}" --timeout $((60 * limit + 60)) -- env SHOAL_TEST_STRICT=1 SHOAL_TEST_VM=1 SHOAL_BIN="$SHOAL_BIN" \
@@ -179,7 +180,7 @@ guest() {
   for job; do
     IFS=: read -r dir tests _ <<<"$job"
     touch "$out/$((++n))" # the guest may have ended before the job
-    go tool test2json -p "$dir" <"$out/$n" | sum "$label" $tests || failed=1
+    go tool test2json -t -p "$dir" <"$out/$n" | sum "$label" $tests || failed=1
   done
 }
 
