@@ -19,7 +19,7 @@ const sharedPrefix = "shared"
 func isShared(name string) bool { return strings.HasPrefix(name, sharedPrefix) }
 
 // checkTime is how long the check of one object's history may take.
-const checkTime = 10 * time.Second
+const checkTime = time.Minute
 
 // startWorkload starts the concurrent clients of a round, with objects of their own.
 func (w *world) startWorkload(ctx context.Context) (*workload.Workload, error) {

@@ -89,7 +89,7 @@ func TestLinearizable(t *testing.T) {
 func TestUndecided(t *testing.T) {
 	ops := []Op{created, op(4, 5, Read, "never written", Done)}
 	for i := range 60 {
-		ops = append(ops, op(2, 3, Update, fmt.Sprint(i), Unknown))
+		ops = append(ops, op(2, 3, Update, fmt.Sprint(i), Done))
 	}
 	failures := Check(ops, 20*time.Millisecond)
 	if len(failures) != 1 || !failures[0].Undecided || !strings.Contains(failures[0].String(), "the time ran out") {

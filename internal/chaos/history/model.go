@@ -1,32 +1,65 @@
 package history
 
-import "github.com/anishathalye/porcupine"
+import (
+	"time"
 
-// model describes one key. Its state is the object's value, which is empty while the object is missing.
-var model = porcupine.Model{
-	Init:              func() any { return "" },
-	Step:              func(state, op, _ any) (bool, any) { return step(state.(string), op.(Op)) },
-	DescribeOperation: func(op, _ any) string { return op.(Op).Node + ": " + op.(Op).String() },
-	DescribeState:     func(state any) string { return describe(state.(string)) },
+	"github.com/anishathalye/porcupine"
+)
+
+// state is what the model knows of one key.
+type state struct {
+	value string // empty while the object is missing
+	// These count the commands with an unknown outcome that can still remove the object, or create it with a value
+	// that nobody reads. Such commands are interchangeable, so the checker needn't try each subset of them.
+	removals, creations int
 }
 
-// step reports whether an object with this value can answer as o says, and returns its value afterwards.
-func step(value string, o Op) (possible bool, after string) {
-	switch o.Outcome {
-	case Missing:
-		return value == "", value
-	case Exists:
-		return value != "", value
-	case Done, Unknown:
-		if !accepts(value, o) {
-			return o.Outcome == Unknown, value
+// unread stands for the values that no command has seen.
+const unread = "?"
+
+// model describes one key.
+var model = porcupine.Model{
+	Init:              func() any { return state{} },
+	Step:              func(s, op, _ any) (bool, any) { return step(s.(state), op.(Op)) },
+	DescribeOperation: func(op, _ any) string { return op.(Op).Node + ": " + op.(Op).String() },
+	DescribeState:     func(s any) string { return describe(s.(state).value) },
+}
+
+// step reports whether an object can answer as o says, and returns its state afterwards. A counted command takes
+// effect only when an answer needs it.
+func step(s state, o Op) (possible bool, after state) {
+	if o.Outcome == Unknown {
+		if o.Value == "" {
+			s.removals++
+		} else if o.Verb == Create || o.Verb == Put {
+			s.creations++
 		}
-		if o.Verb == Remove {
-			return true, ""
-		}
-		return true, o.Value
+		return true, s
 	}
-	return true, value
+	if possible, s.value = answer(s.value, o); possible {
+		return true, s
+	}
+	switch {
+	case s.value != "" && s.removals > 0:
+		s.value, s.removals = "", s.removals-1
+	case s.value == "" && s.creations > 0:
+		s.value, s.creations = unread, s.creations-1
+	}
+	possible, s.value = answer(s.value, o)
+	return possible, s
+}
+
+// answer reports whether an object with this value can give o's known answer, and returns its value afterwards.
+func answer(value string, o Op) (possible bool, after string) {
+	switch {
+	case o.Outcome == Missing:
+		return value == "", value
+	case o.Outcome == Exists:
+		return value != "", value
+	case !accepts(value, o):
+		return false, value
+	}
+	return true, o.Value // which is empty for Remove
 }
 
 // accepts reports whether an object with this value lets a command succeed. Remove always can: if it is
@@ -52,22 +85,50 @@ func informative(o Op) bool {
 
 // operations returns porcupine's form of one key's commands. Metadata is the index in ops.
 func operations(ops []Op) []porcupine.Operation {
-	var last int64
-	for _, o := range ops {
-		last = max(last, int64(o.End))
-	}
+	seen := lastSeen(ops)
 	var out []porcupine.Operation
 	for i, o := range ops {
-		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Start), Return: int64(o.End), Metadata: i}
 		if o.Outcome == Unknown {
-			p.Return = last + 1 // taking effect after all other commands is the same as never
+			if end, ok := seen[o.Value]; ok {
+				o.Outcome, o.End = Done, max(o.Start, end)
+			} else {
+				o.End = o.Start // from then on, step counts it
+			}
 		}
+		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Start), Return: int64(o.End), Metadata: i}
 		out = append(out, p)
-		// A client repeats these after a lost answer, and nothing tells the second try from a new command.
-		// Where there was one try, the checker puts the two next to each other.
-		if (o.Verb == Update || o.Verb == Put) && o.Outcome != Missing {
-			out = append(out, p)
+		if repeats(o) {
+			out = append(out, p) // where there was one try, the checker puts the two next to each other
 		}
 	}
 	return out
+}
+
+// repeats reports whether a command can take effect twice. A client repeats it after a lost answer, and nothing
+// tells the second try from a new command.
+func repeats(o Op) bool { return (o.Verb == Update || o.Verb == Put) && o.Outcome != Missing }
+
+// lastSeen returns the values that the object is known to have had, each with the latest time at which a command
+// can have seen it.
+func lastSeen(ops []Op) map[string]time.Duration {
+	seen := map[string]time.Duration{}
+	for changed := true; changed; {
+		changed = false
+		for _, o := range ops {
+			value, end := o.Expected, o.End
+			switch later, written := seen[o.Value]; {
+			case o.Verb == Read && o.Outcome == Done:
+				value = o.Value
+			case o.Verb == Swap && o.Outcome == Done:
+			case o.Verb == Swap && o.Outcome == Unknown && written:
+				end = later
+			default:
+				continue
+			}
+			if before, ok := seen[value]; !ok || before < end {
+				seen[value], changed = end, true
+			}
+		}
+	}
+	return seen
 }

@@ -122,7 +122,7 @@ func (w *Workload) newUser(id int, n Node, timeout time.Duration) *user {
 }
 
 // run gives commands while they are wanted. After one without an answer it only reads, until the node
-// answers again: each change with an unknown outcome doubles the checker's work.
+// answers again: each change with an unknown outcome lets the checker accept more.
 func (u *user) run(ctx, wanted context.Context) {
 	rng := rand.New(rand.NewPCG(u.w.o.Seed, uint64(u.id)))
 	trouble := false
