@@ -66,7 +66,7 @@ test-e2e: ## the built binary on several nodes
 test-vm: ## what needs IPVS, in a QEMU guest
 	@scripts/test vm
 
-test-vm-long: ## the guest's slow tests: encrypted clusters, published ports with IPVS, limits
+test-vm-long: ## the guest's slow tests: IPVS under load, encrypted clusters, limits
 	@scripts/test vm-long
 
 test-kernels: ## the data path on Debian's Linux 6.1 and 6.12, over virtio-net (KERNELS=6.12: only this one)

@@ -27,7 +27,9 @@ func TestIPVSUnderLoad(t *testing.T) {
 	// With the whole fast path, sockets would balance.
 	s := own(t, "ipvs", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=network"}})
 	s.ok("node1", "shoal net create app")
-	s.whoami("web", 2, "--network app -p 8080:80 --update-monitor 1s")
+	// Only one port: in the guest, whoami opens its ports further apart than the 100 ms of docs/services.md.
+	s.ok("node1", "shoal svc create --name web --replicas 2 --network app -p 8080:80 --update-monitor 1s -- "+
+		"%s/whoami -udp= -tcp=", bin)
 	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 10000")
 	client, err := nl.List("shoal-" + s.Name + "-node1-task-c-")
 	if err != nil || len(client) != 1 {

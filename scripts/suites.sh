@@ -109,7 +109,7 @@ tests_calling() {
 
 suite_vm() {
   guests vm \
-    'integration:TestIPVSUnderLoad' \
+    'integration:TestFirstLight TestPublishedPort' \
     -- \
     'integration:TestEncryptedTraffic' \
     'vip/ipvs:::-test.short' \
@@ -121,7 +121,7 @@ suite_vm() {
 
 suite_vm-long() {
   SHOAL_TEST_LONG=1 guests vm-long \
-    'integration:TestFirstLight TestPublishedPort TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork' \
+    'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork' \
     -- \
     'integration:TestLimits TestContainersInGuest' \
     'vip/ipvs' \
