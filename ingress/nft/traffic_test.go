@@ -237,7 +237,7 @@ func TestLocalHasNoGap(t *testing.T) {
 		t.Fatalf("no balancer of %s: %v", o.Protocol, err)
 	}
 	const changes = 50
-	sent, refused := viptest.Flows(t, l.client, netip.AddrPortFrom(n.addr, publishedHere), func() {
+	sent, refused := viptest.ManyFlows(t, l.client, netip.AddrPortFrom(n.addr, publishedHere), func() {
 		for i := range changes {
 			o.Backends = []string{"10.92.1.11", "10.92.1.11 10.92.1.12"}[i%2]
 			if err := nl.Do(n.ovns(), func() error { return putLocal(o) }); err != nil {
@@ -245,8 +245,8 @@ func TestLocalHasNoGap(t *testing.T) {
 			}
 		}
 	})
-	t.Logf("%d flows during %d changes, %d refused", sent, changes, refused)
-	if refused > 0 || sent < changes {
+	t.Logf("%d flows while the backends changed, %d refused", sent, refused)
+	if refused > 0 {
 		t.Errorf("%d of %d flows were refused", refused, sent)
 	}
 	l.apply()
@@ -273,9 +273,9 @@ func TestAnotherVersion(t *testing.T) {
 			{n.ns, "inet " + overlay.MembersTable(n.instance) + " input"}, {n.ns, "inet " + overlay.HostTable(n.instance) + " forward"}}
 		// Dropped behind the host's rules, or each would be a connection to keep.
 		run(t, "ip netns exec %s nft add table ip nogap ; add chain ip nogap forward { type filter hook forward priority 0 ; } ; add rule ip nogap forward meta l4proto udp drop", n.ns)
-		sent, no := viptest.Flows(t, l.client, netip.AddrPortFrom(n.addr, published), func() { replace(10, host...) })
+		sent, no := viptest.ManyFlows(t, l.client, netip.AddrPortFrom(n.addr, published), func() { replace(10, host...) })
 		t.Logf("%d flows, %d refused", sent, no)
-		if no > 0 || sent < 100 {
+		if no > 0 {
 			t.Errorf("%d of %d flows were refused", no, sent)
 		}
 		run(t, "ip netns exec %s nft delete table ip nogap", n.ns)

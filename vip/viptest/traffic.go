@@ -760,17 +760,31 @@ func testNoGap(t *testing.T, l *lab) {
 		changes = 10
 	}
 	sets := [][]int{{101, -102, 103}, {-101, 102, -103}, {101, 102, 103}}
-	sent, refused := Flows(t, l.client(), netip.AddrPortFrom(l.at(2), port), func() {
+	sent, refused := ManyFlows(t, l.client(), netip.AddrPortFrom(l.at(2), port), func() {
 		for i := range changes {
 			l.service(2, sets[i%len(sets)]...)
 			l.pass()
 		}
 	})
-	t.Logf("%d flows during %d changes of the backends, %d refused", sent, changes, refused)
-	if refused > 0 || sent < int64(changes) {
+	t.Logf("%d flows while the backends changed, %d refused", sent, refused)
+	if refused > 0 {
 		t.Errorf("%d of %d flows were refused", refused, sent)
 	}
 	l.settled()
+}
+
+// ManyFlows repeats Flows until 100 flows have been sent. On a machine with few
+// cores, one run of fn can end before the senders have had a turn.
+func ManyFlows(t testing.TB, ns string, to netip.AddrPort, fn func()) (sent, refused int64) {
+	for end := time.Now().Add(time.Minute); sent < 100 && !t.Failed(); {
+		if time.Now().After(end) {
+			t.Errorf("only %d flows were sent to %s in a minute", sent, to)
+			break
+		}
+		s, r := Flows(t, ns, to, fn)
+		sent, refused = sent+s, refused+r
+	}
+	return sent, refused
 }
 
 // Flows sends as many UDP flows of one datagram as it can from ns while fn runs,
