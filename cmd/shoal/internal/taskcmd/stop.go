@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,11 +91,40 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, remove bool, how *
 				return err
 			}
 			if ts := now.GetTasks(); len(ts) == 0 || !remove && client.Ended(ts[0]) {
+				if remove {
+					awaitFiles(ctx, c, t)
+				}
 				return nil
 			}
 		}
 		return cli.Pending("task %s was asked to stop, but its node has not confirmed it: see 'shoal ps -a'", t.Name)
 	})
+}
+
+// How long a node may take to answer, and to remove a container's files.
+const (
+	answerTime = 2 * time.Second
+	filesTime  = 10 * time.Second
+)
+
+// awaitFiles waits until a removed container's node has removed its files, which frees its volumes and its image.
+// A node that is down or slow removes them later. With --rm they have gone with the program.
+func awaitFiles(ctx context.Context, c *cli.Env, t *shoalv1.Task) {
+	if t.GetSpec().GetContainer().GetImage() == "" || t.GetSpec().GetAutoRemove() {
+		return
+	}
+	there := func() bool {
+		ctx, cancel := context.WithTimeout(ctx, answerTime)
+		defer cancel()
+		resp, err := c.Node().Tasks(ctx, client.ForNode(&shoalv1.TasksRequest{}, t.GetNode()))
+		same := func(o *shoalv1.Task) bool { return o.GetId() == t.GetId() }
+		return err == nil && slices.ContainsFunc(resp.Msg.GetTasks(), same)
+	}
+	for end := time.Now().Add(filesTime); there() && time.Now().Before(end); {
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // stopFlags say how tasks are to be stopped, other than they say themselves.
