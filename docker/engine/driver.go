@@ -25,7 +25,8 @@ func (e *Engine) createNetwork(_ context.Context, r networkRequest) (any, error)
 }
 
 func (e *Engine) deleteNetwork(ctx context.Context, r networkRequest) (any, error) {
-	if _, ok := e.store.network(r.NetworkID); !ok {
+	// A comparison may have found it gone already, and still be connecting its containers anew.
+	if present, former := e.store.networks(); present[r.NetworkID] == "" && former[r.NetworkID] == "" {
 		return struct{}{}, nil
 	}
 	if err := e.store.change(func(s *records) { s.retire(r.NetworkID) }); err != nil {

@@ -145,3 +145,30 @@ func TestPortRanges(t *testing.T) {
 		}
 	}
 }
+
+// TestRemovalWaits: the Engine stops listing a network before it tells the driver, so a comparison
+// may find it gone first. The removal still ends only after its containers were connected anew.
+func TestRemovalWaits(t *testing.T) {
+	for _, foundGone := range []bool{false, true} {
+		e := newEngine(t, newCluster(), t.TempDir())
+		replay(t, e, "run-20.10.txt")
+		e.inStep.Store(true)
+		if foundGone {
+			e.store.retire("a1")
+		}
+		ended := make(chan error)
+		go func() {
+			_, err := e.deleteNetwork(t.Context(), networkRequest{NetworkID: "a1"})
+			ended <- err
+		}()
+		select {
+		case compared := <-e.waiting:
+			close(compared)
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		case err := <-ended:
+			t.Errorf("found gone %v: the removal waited for no comparison: %v", foundGone, err)
+		}
+	}
+}
