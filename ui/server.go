@@ -27,8 +27,10 @@ import (
 const (
 	maxBody    = 64 << 10
 	maxStreams = 200 // of all browsers
-	askTimeout = 20 * time.Second
 )
+
+// askTimeout bounds a question to the cluster. Only a test changes it.
+var askTimeout = 20 * time.Second
 
 //go:embed dist
 var dist embed.FS
