@@ -17,8 +17,11 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
+	"github.com/shoalnet/shoal/agent/internal/nodeapi"
+	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -32,6 +35,7 @@ type Agent struct {
 	lock    *disk.DirLock
 	evict   chan string
 	metrics *metrics.Registry
+	journal *journal.Journal
 
 	mu      sync.Mutex   // held over init, join and leave
 	memberR sync.RWMutex // guards what follows, which only the holder of mu changes
@@ -69,6 +73,10 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, ident: ident, unfit: unfit, evict: make(chan string, 1)}
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
+	a.journal = &journal.Journal{}
+	if cfg.Volumes != nil {
+		cfg.Volumes.Changed = a.journal.Volume
+	}
 	return a, nil
 }
 
@@ -195,8 +203,15 @@ func (a *Agent) resume(ctx context.Context) error {
 	}
 	var m *member
 	for try := 0; ; try++ {
-		if m, err = a.newMember(a.ident, creds); err == nil {
-			break
+		id := *a.ident
+		if err = nil; id.Solo {
+			err = solo.Place(ctx, &id)
+			a.setIdentity(&id)
+		}
+		if err == nil {
+			if m, err = a.newMember(a.ident, creds); err == nil {
+				break
+			}
 		}
 		if try == 0 {
 			a.log.Error("can't start this node's cluster services; retrying", "error", err)
@@ -318,8 +333,26 @@ func (a *Agent) handler(local bool) http.Handler {
 			part(m).ServeHTTP(w, r)
 		}
 	}
-	mux.Handle("/shoal.v1.Control/", inCluster(func(m *member) http.Handler { return m.fwd }))
-	mux.Handle("/shoal.v1.Node/", inCluster(func(m *member) http.Handler { return m.api }))
+	managers := inCluster(func(m *member) http.Handler { return m.fwd })
+	mux.HandleFunc("/shoal.v1.Control/", func(w http.ResponseWriter, r *http.Request) {
+		if a.identity().Solo && !solo.Serves(r.URL.Path) {
+			_ = connect.NewErrorWriter().Write(w, r, errNoCluster)
+			return
+		}
+		managers(w, r)
+	})
+	node := inCluster(func(m *member) http.Handler { return m.api })
+	outside := nodeapi.New(context.Background(), nodeapi.Config{
+		Self: func() identity.Identity { return *a.identity() }, Images: a.cfg.Images, Volumes: a.cfg.Volumes,
+		TellImages: func(context.Context) {}, Journal: a.journal, Log: a.log,
+	})
+	mux.HandleFunc("/shoal.v1.Node/", func(w http.ResponseWriter, r *http.Request) {
+		if local && a.identity().Cluster.ID == "" && nodeapi.ServesOutside(r) {
+			outside.ServeHTTP(w, r)
+			return
+		}
+		node(w, r)
+	})
 	mux.HandleFunc(healthPattern, a.health)
 	mux.HandleFunc("GET /health/{port}", a.health)
 	if local {

@@ -60,7 +60,7 @@ func (a *Agent) doctor(ctx context.Context, full bool) *shoalv1.DoctorResponse {
 	n := &doctor.Node{DataDir: a.cfg.DataDir, Version: a.cfg.Version, Full: full}
 	list := machineChecks(a.cfg)
 	m := a.current()
-	if m == nil {
+	if m == nil || a.identity().Solo {
 		return doctor.Run(ctx, n, append(list, a.checkOutside)...)
 	}
 	n.Self, n.Assignment, n.View = m.self.Get(), m.assigned.Get, m.data.View

@@ -56,15 +56,12 @@ func (a *Agent) newIdentity(addrs identity.AddrFlags, role string) (*identity.Id
 	if err := id.SetAddrs(addrs); err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	if err := a.removeClusterFiles(); err != nil {
-		return nil, err
-	}
 	return id, nil
 }
 
 // checkPorts tries the ports that are opened only once the managers know of
 // this node, so that a taken one leaves nothing half-made.
-func (a *Agent) checkPorts(id *identity.Identity) error {
+func checkPorts(id *identity.Identity) error {
 	gossip := netip.AddrPortFrom(id.Listen(), uint16(id.GossipPort))
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(gossip))
 	if err != nil {
@@ -88,7 +85,7 @@ func (a *Agent) newMember(ident *identity.Identity, creds *peer.Credentials) (*m
 	if err != nil {
 		return nil, err
 	}
-	m.evicted, m.metrics, m.doctor = a.evicted, a.metrics, a.doctor
+	m.evicted, m.metrics, m.doctor, m.journal = a.evicted, a.metrics, a.doctor, a.journal
 	return m, nil
 }
 

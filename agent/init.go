@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -31,10 +33,13 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		}
 		return connect.NewResponse(resp), nil
 	}
-	if a.ident.Cluster.ID != "" {
+	r := req.Msg
+	if a.ident.Cluster.ID != "" && r.GetSolo() {
+		return connect.NewResponse(&shoalv1.InitResponse{}), nil
+	}
+	if a.ident.Cluster.ID != "" && !a.ident.Solo {
 		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
 	}
-	r := req.Msg
 	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Created: time.Now().UnixMilli()}
 	if cluster.SubnetSize == 0 {
 		cluster.SubnetSize = DefaultSubnetSize
@@ -56,12 +61,30 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		}
 		cluster.Pools = append(cluster.Pools, pfx)
 	}
-	ident, err := a.newIdentity(identity.AddrFlags{Advertise: r.AdvertiseAddr, Listen: r.ListenAddr, DataPath: r.DataPathAddr}, spec.RoleManager)
+	addrs := identity.AddrFlags{
+		Advertise: r.GetAdvertiseAddr(), Listen: r.GetListenAddr(), DataPath: r.GetDataPathAddr(),
+		ControlPort: int(r.GetControlPort()),
+	}
+	if r.GetSolo() {
+		addrs, cluster.DataPathPort = identity.AddrFlags{Advertise: "127.0.0.1"}, 0
+	}
+	ident, err := a.newIdentity(addrs, spec.RoleManager)
 	if err != nil {
 		return nil, err
 	}
-	ident.Cluster = cluster
-	if err := a.checkPorts(ident); err != nil {
+	if ident.Cluster = cluster; r.GetSolo() {
+		if err := solo.Place(ctx, ident); err != nil {
+			return nil, apierr.Precondition("%w", err)
+		}
+		cluster = ident.Cluster
+	}
+	if err := checkPorts(ident); err != nil {
+		return nil, err
+	}
+	if err := a.clear(ctx); errors.Is(err, errHolds) && !r.GetAutolock() && !r.GetEncrypt() {
+		resp, err := a.openSolo(ctx, ident)
+		return connect.NewResponse(resp), err
+	} else if err != nil {
 		return nil, err
 	}
 	tr, root, err := control.NewTrust(cluster.ID)
@@ -113,6 +136,13 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	}
 	a.setIdentity(ident)
 	a.setMember(m)
-	return connect.NewResponse(&shoalv1.InitResponse{Cluster: cluster.ID, Node: api.Node(m.node()),
-		WorkerToken: control.Tokens(tr, spec.RoleWorker).String(), ManagerToken: control.Tokens(tr, spec.RoleManager).String(), UnlockKey: tr.Unlock}), nil
+	return connect.NewResponse(initResponse(cluster.ID, m.node(), tr)), nil
+}
+
+func initResponse(cluster string, node spec.Node, tr *state.Trust) *shoalv1.InitResponse {
+	return &shoalv1.InitResponse{
+		Cluster: cluster, Node: api.Node(node), UnlockKey: tr.Unlock,
+		WorkerToken:  control.Tokens(tr, spec.RoleWorker).String(),
+		ManagerToken: control.Tokens(tr, spec.RoleManager).String(),
+	}
 }

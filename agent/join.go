@@ -31,7 +31,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		return nil, err
 	}
 	defer a.mu.Unlock()
-	if a.ident.Cluster.ID != "" {
+	if a.ident.Cluster.ID != "" && !a.ident.Solo {
 		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
 	}
 	r := req.Msg
@@ -53,14 +53,20 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	ident, err := a.newIdentity(identity.AddrFlags{Advertise: r.AdvertiseAddr, Listen: r.ListenAddr, DataPath: r.DataPathAddr, V6: at.Addr().Is6()}, r.Role)
+	ident, err := a.newIdentity(identity.AddrFlags{
+		Advertise: r.GetAdvertiseAddr(), Listen: r.GetListenAddr(), DataPath: r.GetDataPathAddr(), V6: at.Addr().Is6(),
+		ControlPort: int(r.GetControlPort()),
+	}, r.Role)
 	if err != nil {
 		return nil, err
 	}
 	if at == netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)) {
 		return nil, apierr.Invalid("%s is this node itself: give the address of a manager in the cluster", remote)
 	}
-	if err := a.checkPorts(ident); err != nil {
+	if err := checkPorts(ident); err != nil {
+		return nil, err
+	}
+	if err := a.clear(ctx); err != nil {
 		return nil, err
 	}
 	creds, err := peer.NewCredentials()

@@ -29,6 +29,9 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 		return err
 	}
 	defer a.mu.Unlock()
+	if a.ident.Solo && !force {
+		return errNoCluster
+	}
 	m := a.current()
 	if m == nil {
 		if a.ident.Cluster.ID == "" && !force {
@@ -56,6 +59,11 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 	} else if err != nil {
 		a.log.Warn("leaving the cluster without telling the managers", "error", err)
 	}
+	return a.end(ctx, m)
+}
+
+// end stops a member and its tasks, and forgets its cluster. a.mu is held.
+func (a *Agent) end(ctx context.Context, m *member) error {
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
 	defer cancel()
 	var errs []error

@@ -27,7 +27,7 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 	if m := a.current(); m != nil {
 		resp.Cluster = m.self.Get().Cluster.ID
 		resp.Node = api.Node(m.node())
-		resp.Leader = m.manager.Leader()
+		resp.Leader, resp.VolumePlugins = m.manager.Leader(), m.plugins.Names()
 		level, waiting := m.assigned.Get().Levels()
 		resp.ClusterLevel, resp.Waiting = int32(level), waiting
 		resp.Encryption, _ = m.encryption.Text()
@@ -43,6 +43,11 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 		id := a.identity()
 		resp.Cluster = id.Cluster.ID // it starts
 		resp.Node = &shoalv1.NodeInfo{Id: id.NodeID, Name: id.Name, Role: id.Role, DataPath: a.cfg.VIP.Name()}
+	}
+	if id := a.identity(); id.Solo {
+		resp.Solo, resp.Cluster, resp.Leader, resp.Ca, resp.Roots = true, "", "", "", nil
+		resp.CertificateFromMs, resp.CertificateEndMs, resp.CertificateRole = 0, 0, ""
+		resp.Node = &shoalv1.NodeInfo{Id: id.NodeID, Name: id.Name, DataPath: a.cfg.VIP.Name()}
 	}
 	return connect.NewResponse(resp), nil
 }

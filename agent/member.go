@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
+	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/manager"
@@ -24,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/plugins"
 	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
@@ -53,6 +55,7 @@ type member struct {
 
 	// The Agent sets these.
 	metrics *metrics.Registry
+	journal *journal.Journal
 	evicted func(reason string) // told once when the managers no longer know this node
 	doctor  func(ctx context.Context, full bool) *shoalv1.DoctorResponse
 
@@ -89,6 +92,7 @@ type member struct {
 	traffic    *usage.Traffic
 	images     *images.Keeper
 	mover      *mover.Mover // nil: the node has no volumes
+	plugins    *plugins.Watcher
 	renewal    *renewal.Renewer
 	api        *nodeapi.Server
 }
@@ -186,6 +190,7 @@ func (m *member) start() error {
 		m.images.Run(ctx)
 	})
 	m.run(m.mover.Run)
+	m.run(m.plugins.Run)
 	m.run(m.paths.Run)
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)

@@ -22,6 +22,9 @@ func (a *Agent) checkOutside(ctx context.Context, _ *doctor.Node, r *doctor.Repo
 		r.Add("certificate", doctor.Error(unfit.Error(), "run 'shoal leave --force', then 'shoal init' or 'shoal join'"))
 	} else if names := a.strays(ctx); len(names) > 0 {
 		r.Add("tasks", doctor.Error(straysMessage(names), straysHint))
+	} else if a.identity().Solo && a.current() != nil {
+		r.Add("cluster", doctor.Warn("this node is in no cluster, so it runs only the containers of Docker's clients",
+			"run 'shoal init' for a new cluster, which takes these over"))
 	} else if f := a.startFinding(); f != nil {
 		r.Add("cluster", *f)
 	} else {

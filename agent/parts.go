@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/plugins"
 	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
@@ -124,7 +125,8 @@ func (m *member) buildTasks(id identity.Identity) {
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(),
 		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
-		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup, Log: m.log,
+		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
+		Journal: m.journal, Log: m.log,
 	})
 	m.taskNode = tasknode.New(tasknode.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
@@ -139,6 +141,7 @@ func (m *member) buildStorage(id identity.Identity) {
 		Node: id.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
 		Changed: m.reports.Wake, Log: m.log,
 	})
+	m.plugins = &plugins.Watcher{Store: m.cfg.Volumes, Changed: m.reports.Wake}
 	m.mover = mover.New(mover.Config{
 		Node: id.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
 		Users: func(ctx context.Context, name string, running bool) ([]string, error) {
@@ -172,7 +175,7 @@ func (m *member) buildRenewal() {
 // buildAPI creates the server of the calls that concern this node.
 func (m *member) buildAPI() {
 	m.api = nodeapi.New(m.ctx, nodeapi.Config{
-		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime,
+		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
 		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },

@@ -23,8 +23,8 @@ import (
 // Tasks and network go on meanwhile. a.mu is held.
 func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, error) {
 	m := a.current()
-	if m == nil {
-		if a.ident.Cluster.ID == "" {
+	if m == nil || a.ident.Solo {
+		if a.ident.Cluster.ID == "" || a.ident.Solo {
 			return nil, apierr.Precondition("this node is in no cluster, so there is nothing to recover: use 'shoal snapshot restore' for a snapshot, or 'shoal init' for a new cluster")
 		}
 		return nil, a.noMember()
@@ -61,9 +61,9 @@ func (a *localAPI) RestoreSnapshot(ctx context.Context, req *connect.Request[sho
 	}
 	defer a.mu.Unlock()
 	var resp *shoalv1.InitResponse
-	if a.ident.Cluster.ID != "" {
+	if a.ident.Cluster.ID != "" && !a.ident.Solo {
 		resp, err = a.restoreHere(ctx, req.Msg, info, st)
-	} else {
+	} else if err = a.clear(ctx); err == nil {
 		resp, err = a.restoreNew(req.Msg.AdvertiseAddr, st)
 	}
 	if err != nil {
@@ -108,9 +108,8 @@ func (a *localAPI) restoreHere(ctx context.Context, req *shoalv1.RestoreSnapshot
 }
 
 func (a *localAPI) restored(m *member, r control.Recovered, st *state.State) *shoalv1.InitResponse {
-	tr := st.Trust()
-	resp := &shoalv1.InitResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node()), Index: r.Index,
-		WorkerToken: control.Tokens(tr, spec.RoleWorker).String(), ManagerToken: control.Tokens(tr, spec.RoleManager).String(), UnlockKey: tr.Unlock}
+	resp := initResponse(m.self.Get().Cluster.ID, m.node(), st.Trust())
+	resp.Index = r.Index
 	for _, n := range r.Lost {
 		resp.Lost = append(resp.Lost, api.Node(n))
 	}
@@ -130,7 +129,7 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 		return nil, err
 	}
 	ident.Cluster, ident.CA = cluster, root.Digest()
-	if err := a.checkPorts(ident); err != nil {
+	if err := checkPorts(ident); err != nil {
 		return nil, err
 	}
 	creds, err := peer.NewCredentials()

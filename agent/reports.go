@@ -23,6 +23,7 @@ func (m *member) reported() report.Node {
 		Failed: func() []reconcile.ObjectStatus { return slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed()) },
 		Parts: []func(*shoalv1.ReportRequest){
 			m.images.Report,
+			m.plugins.Report,
 			m.encryption.Report,
 			m.manager.Report,
 			m.renewal.Report,

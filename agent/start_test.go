@@ -107,8 +107,8 @@ func TestTakenPorts(t *testing.T) {
 			_, err := newMember(Config{}, &identity.Identity{Addr: local, ControlPort: tcpPort}, nil, a.log)
 			return err
 		}(), []string{fmt.Sprintf("control port %d/tcp is in use by", tcpPort), me, "--control-port PORT"}},
-		"gossip, TCP": {a.checkPorts(&identity.Identity{Addr: local, GossipPort: tcpPort}), []string{fmt.Sprintf("gossip port %d/tcp is in use by", tcpPort), me, "--gossip-port PORT"}},
-		"gossip, UDP": {a.checkPorts(&identity.Identity{Addr: local, GossipPort: udpPort}), []string{fmt.Sprintf("gossip port %d/udp is in use by", udpPort), me, "--gossip-port PORT"}},
+		"gossip, TCP": {checkPorts(&identity.Identity{Addr: local, GossipPort: tcpPort}), []string{fmt.Sprintf("gossip port %d/tcp is in use by", tcpPort), me, "--gossip-port PORT"}},
+		"gossip, UDP": {checkPorts(&identity.Identity{Addr: local, GossipPort: udpPort}), []string{fmt.Sprintf("gossip port %d/udp is in use by", udpPort), me, "--gossip-port PORT"}},
 		"VXLAN":       {listen.CheckUDP("VXLAN", netip.AddrPortFrom(local, uint16(udpPort)), listen.DataPathPortFlag), []string{fmt.Sprintf("VXLAN port %d/udp is in use by", udpPort), me, "--data-path-port"}},
 		"an address of another machine": {listen.CheckUDP("gossip", netip.MustParseAddrPort("192.0.2.1:7946"), "--gossip-port"),
 			[]string{"address 192.0.2.1 is not one of this machine's", "--advertise-addr"}},

@@ -61,7 +61,33 @@ func Prefixes(field string, in []string) ([]netip.Prefix, error) {
 // Network is n on the wire.
 func Network(n spec.Network) *shoalv1.Network {
 	return &shoalv1.Network{Id: n.ID, Name: n.Name, Driver: n.Driver, Labels: n.Labels, Subnets: texts(n.Subnets), Gateways: texts(n.Gateways),
-		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable}
+		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable,
+		Reserved: reserved(n.Reserved)}
+}
+
+func reserved(in map[string]netip.Addr) (out map[string]string) {
+	for name, a := range in {
+		if out == nil {
+			out = map[string]string{}
+		}
+		out[name] = a.String()
+	}
+	return out
+}
+
+// ToReserved parses the reserved addresses of a network.
+func ToReserved(in map[string]string) (out map[string]netip.Addr, _ error) {
+	for name, text := range in {
+		a, err := Addrs("reserved address "+name, []string{text})
+		if err != nil {
+			return nil, err
+		}
+		if out == nil {
+			out = map[string]netip.Addr{}
+		}
+		out[name] = a[0]
+	}
+	return out, nil
 }
 
 // ToNetwork is the inverse of Network.
@@ -73,6 +99,9 @@ func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 		return out, err
 	}
 	if out.Gateways, err = Addrs("gateway", n.GetGateways()); err != nil {
+		return out, err
+	}
+	if out.Reserved, err = ToReserved(n.GetReserved()); err != nil {
 		return out, err
 	}
 	out.IPRanges, err = Prefixes("ip range", n.GetIpRanges())
@@ -297,7 +326,7 @@ func ToUpdateStatus(u *shoalv1.UpdateStatus) *spec.UpdateStatus {
 // Service is s on the wire; running is the leader's count.
 func Service(s spec.Service, running int) *shoalv1.Service {
 	out := &shoalv1.Service{Id: s.ID, Spec: ServiceSpec(s.Spec), Version: s.Version, CreatedMs: s.Created, Running: int32(running),
-		Ports: Ports(s.Ports), Ingress: s.Ingress}
+		Ports: Ports(s.Ports), Ingress: s.Ingress, UpdatedMs: s.Updated}
 	for _, v := range s.VIPs {
 		out.Vips = append(out.Vips, &shoalv1.VIPs{Network: v.Network, Addrs: texts(v.Addrs)})
 	}
@@ -313,6 +342,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 // ToService is the inverse of Service, but for the count.
 func ToService(s *shoalv1.Service) (spec.Service, error) {
 	out := spec.Service{ID: s.GetId(), Version: s.GetVersion(), Created: s.GetCreatedMs(), Ingress: s.GetIngress()}
+	out.Updated = s.GetUpdatedMs()
 	var err error
 	if out.Ports, err = ToPorts(s.GetPorts()); err != nil {
 		return out, err
@@ -380,9 +410,11 @@ func ToStopping(s *shoalv1.Stopping) *spec.Stopping {
 // Task is t on the wire.
 func Task(t spec.Task) *shoalv1.Task {
 	out := &shoalv1.Task{Id: t.ID, Name: t.Name, Service: t.Service, Slot: int32(t.Slot), Node: t.Node, Spec: TaskSpec(t.Spec), Desired: t.Desired,
-		Status: TaskStatus(t.Status), Version: t.Version, CreatedMs: t.Created, NotBeforeMs: t.NotBefore, Attempt: int32(t.Attempt), Ports: Ports(t.Ports), ListenWithinMs: t.ListenWithin.Milliseconds(), Run: int32(t.Run), Stopping: Stopping(t.Stopping), Unready: t.Unready}
+		Status: TaskStatus(t.Status), Version: t.Version, CreatedMs: t.Created, NotBeforeMs: t.NotBefore, Attempt: int32(t.Attempt), Ports: Ports(t.Ports), ListenWithinMs: t.ListenWithin.Milliseconds(), Run: int32(t.Run), Stopping: Stopping(t.Stopping), Unready: t.Unready,
+		Docker: t.Docker}
 	for _, a := range t.Attachments {
-		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC, Service: a.Service})
+		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC, Service: a.Service,
+			Links: a.Links})
 	}
 	return out
 }
@@ -391,7 +423,7 @@ func Task(t spec.Task) *shoalv1.Task {
 func ToTask(t *shoalv1.Task) (spec.Task, error) {
 	out := spec.Task{ID: t.GetId(), Name: t.GetName(), Service: t.GetService(), Slot: int(t.GetSlot()), Node: t.GetNode(),
 		Desired: t.GetDesired(), Version: t.GetVersion(), Created: t.GetCreatedMs(), NotBefore: t.GetNotBeforeMs(), Attempt: int(t.GetAttempt()), ListenWithin: time.Duration(t.GetListenWithinMs()) * time.Millisecond,
-		Run: int(t.GetRun()), Stopping: ToStopping(t.GetStopping()), Unready: t.GetUnready()}
+		Run: int(t.GetRun()), Stopping: ToStopping(t.GetStopping()), Unready: t.GetUnready(), Docker: t.GetDocker()}
 	var err error
 	if out.Spec, err = ToTaskSpec(t.GetSpec()); err != nil {
 		return out, fmt.Errorf("task %s: %w", out.Name, err)
@@ -407,7 +439,8 @@ func ToTask(t *shoalv1.Task) (spec.Task, error) {
 		if err != nil {
 			return out, err
 		}
-		out.Attachments = append(out.Attachments, spec.Attachment{Network: a.GetNetwork(), Addrs: addrs, Aliases: a.GetAliases(), Iface: a.GetIface(), Leaving: a.GetLeaving(), Joined: a.GetJoined(), Fixed: a.GetFixed(), MAC: a.GetMac(), Service: a.GetService()})
+		out.Attachments = append(out.Attachments, spec.Attachment{Network: a.GetNetwork(), Addrs: addrs, Aliases: a.GetAliases(), Iface: a.GetIface(), Leaving: a.GetLeaving(), Joined: a.GetJoined(), Fixed: a.GetFixed(), MAC: a.GetMac(), Service: a.GetService(),
+			Links: a.GetLinks()})
 	}
 	return out, nil
 }
@@ -417,7 +450,8 @@ func Node(n spec.Node) *shoalv1.NodeInfo {
 	out := &shoalv1.NodeInfo{Id: n.ID, Name: n.Name, Number: int32(n.Number), Role: n.Role, Availability: n.Availability, Labels: n.Labels,
 		ControlPort: int32(n.ControlPort), GossipPort: int32(n.GossipPort), Status: n.Status, Message: n.Message, Version: n.Version,
 		CreatedMs: n.Created, DataPath: n.DataPath, Platform: n.Platform, Containers: n.Containers, ContainersWhy: n.ContainersWhy, PublicKey: n.PublicKey, CertificateEndMs: n.CertEnd, CertificateRoot: n.CertRoot, Level: int32(n.Level), Build: n.Build, NanoCpus: n.NanoCPUs, Memory: n.Memory, EngineLabels: n.EngineLabels,
-		Encrypts: n.Encrypts, EncryptsWhy: n.EncryptsWhy, EncryptionKeys: EncryptionKeys(n.EncryptionKeys)}
+		Encrypts: n.Encrypts, EncryptsWhy: n.EncryptsWhy, EncryptionKeys: EncryptionKeys(n.EncryptionKeys),
+		VolumePlugins: n.VolumePlugins}
 	for to, a := range map[*string]netip.Addr{&out.Addr: n.Addr, &out.ListenAddr: n.ListenAddr, &out.DataPathAddr: n.DataPathAddr} {
 		if a.IsValid() {
 			*to = a.String()
@@ -431,7 +465,8 @@ func ToNode(n *shoalv1.NodeInfo) (spec.Node, error) {
 	out := spec.Node{ID: n.GetId(), Name: n.GetName(), Number: int(n.GetNumber()), Role: n.GetRole(), Availability: n.GetAvailability(), Labels: n.GetLabels(),
 		ControlPort: int(n.GetControlPort()), GossipPort: int(n.GetGossipPort()), Status: n.GetStatus(), Message: n.GetMessage(), Version: n.GetVersion(),
 		Created: n.GetCreatedMs(), DataPath: n.GetDataPath(), Platform: n.GetPlatform(), Containers: n.GetContainers(), ContainersWhy: n.GetContainersWhy(), PublicKey: n.GetPublicKey(), CertEnd: n.GetCertificateEndMs(), CertRoot: n.GetCertificateRoot(), Level: int(n.GetLevel()), Build: n.GetBuild(), NanoCPUs: n.GetNanoCpus(), Memory: n.GetMemory(), EngineLabels: n.GetEngineLabels(),
-		Encrypts: n.GetEncrypts(), EncryptsWhy: n.GetEncryptsWhy(), EncryptionKeys: ToEncryptionKeys(n.GetEncryptionKeys())}
+		Encrypts: n.GetEncrypts(), EncryptsWhy: n.GetEncryptsWhy(), EncryptionKeys: ToEncryptionKeys(n.GetEncryptionKeys()),
+		VolumePlugins: n.GetVolumePlugins()}
 	for to, s := range map[*netip.Addr]string{&out.Addr: n.GetAddr(), &out.ListenAddr: n.GetListenAddr(), &out.DataPathAddr: n.GetDataPathAddr()} {
 		if s == "" {
 			continue

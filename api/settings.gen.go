@@ -306,18 +306,30 @@ func toPlainBlobRef(in *shoalv1.BlobRef) spec.BlobRef {
 // plainLogConfig returns a message with the plain fields of in.
 func plainLogConfig(in *spec.LogConfig) *shoalv1.LogConfig {
 	return &shoalv1.LogConfig{
-		Driver: in.Driver,
-		Size:   in.Size,
-		Files:  int32(in.Files),
+		Driver:   in.Driver,
+		Size:     in.Size,
+		Files:    int32(in.Files),
+		Tag:      in.Tag,
+		Address:  in.Address,
+		Facility: in.Facility,
+		Format:   in.Format,
+		Labels:   in.Labels,
+		Env:      in.Env,
 	}
 }
 
 // toPlainLogConfig is the inverse of plainLogConfig.
 func toPlainLogConfig(in *shoalv1.LogConfig) spec.LogConfig {
 	return spec.LogConfig{
-		Driver: in.GetDriver(),
-		Size:   in.GetSize(),
-		Files:  int(in.GetFiles()),
+		Driver:   in.GetDriver(),
+		Size:     in.GetSize(),
+		Files:    int(in.GetFiles()),
+		Tag:      in.GetTag(),
+		Address:  in.GetAddress(),
+		Facility: in.GetFacility(),
+		Format:   in.GetFormat(),
+		Labels:   in.GetLabels(),
+		Env:      in.GetEnv(),
 	}
 }
 

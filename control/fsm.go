@@ -15,12 +15,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/eventlog"
 )
 
 // fsm is raft's view of the state. Readers take the lock for reading.
 type fsm struct {
 	log    *slog.Logger
-	events *eventLog
+	events eventlog.Log
 
 	created creations
 
@@ -39,7 +40,7 @@ type fsm struct {
 }
 
 func newFSM(log *slog.Logger) *fsm {
-	return &fsm{log: log, events: newEventLog(), created: newCreations(), st: state.New(),
+	return &fsm{log: log, created: newCreations(), st: state.New(),
 		changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
 }
 
@@ -159,7 +160,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if at.IsZero() {
 		at = time.Now()
 	}
-	f.events.add(at, f.st.TakeEvents())
+	f.events.Add(at, wireEvents(f.st.TakeEvents())...)
 	if r.Err == nil {
 		// A refused command changed nothing: whoever waits for what it was
 		// refused for would be woken by its own trying.

@@ -178,7 +178,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	// follower of all before it; each of these messages is paid for by every follower,
 	// idle or not.
 	rc.CommitTimeout = 200 * time.Millisecond
-	rc.SnapshotThreshold, rc.SnapshotInterval = 8192, 2*time.Minute
+	rc.SnapshotThreshold, rc.SnapshotInterval = snapshotEntries, 2*time.Minute
 	rc.Logger = logger
 	// What is replicated was just written: it is not read from the disk again.
 	cached, err := raft.NewLogCache(logCached, m.store)
@@ -320,6 +320,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			marked = m.keepMark(marked)
+			m.followSettings()
 		case leader, ok := <-m.raft.LeaderCh(): // keeps the latest notice for whoever comes late
 			if !ok {
 				return nil

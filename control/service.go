@@ -54,6 +54,9 @@ func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error
 	if n.IPRanges, err = api.Prefixes("ip range", r.IpRanges); err != nil {
 		return n, invalid(err)
 	}
+	if n.Reserved, err = api.ToReserved(r.GetReserved()); err != nil {
+		return n, invalid(err)
+	}
 	if err := n.ValidateNewMTU(); err != nil {
 		return n, invalid(err)
 	}
@@ -69,6 +72,7 @@ func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv
 		return nil, err
 	}
 	cmd := state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.m.cfg.HostRoutes()}}
+	cmd.CreateNetwork.IPv6 = req.Msg.GetIpv6()
 	res, err := s.createOnce(ctx, req.Header(), cmd, s.m.Propose)
 	if err := s.unlessMade(err, func(st *state.State) bool {
 		v, err := st.Network(n.ID)
@@ -136,7 +140,10 @@ func (s *service) ConnectNetwork(ctx context.Context, req *connect.Request[shoal
 	if iface == "" {
 		s.m.fsm.read(func(st *state.State) { iface = st.NextAttachedIface(req.Msg.GetTarget()) })
 	}
-	res, err := s.m.Propose(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{Network: req.Msg.Network, Target: req.Msg.Target, Aliases: req.Msg.Aliases, Addrs: addrs, Iface: iface, MAC: req.Msg.Mac}})
+	res, err := s.proposeWhenFree(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{
+		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(), Aliases: req.Msg.GetAliases(), Addrs: addrs,
+		Iface: iface, MAC: req.Msg.GetMac(), Links: req.Msg.GetLinks(),
+	}})
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +152,9 @@ func (s *service) ConnectNetwork(ctx context.Context, req *connect.Request[shoal
 }
 
 func (s *service) DisconnectNetwork(ctx context.Context, req *connect.Request[shoalv1.DisconnectNetworkRequest]) (*connect.Response[shoalv1.DisconnectNetworkResponse], error) {
-	res, err := s.m.Propose(ctx, state.Command{DisconnectNetwork: &state.DisconnectNetwork{Network: req.Msg.Network, Target: req.Msg.Target}})
+	res, err := s.proposeWhenFree(ctx, state.Command{DisconnectNetwork: &state.DisconnectNetwork{
+		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(),
+	}})
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +243,7 @@ func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv
 	if s.m.level() >= 2 { // managers of before don't know the field
 		cmd.Now = time.Now().UnixMilli()
 	}
-	res, err := s.m.Propose(ctx, state.Command{UpdateService: cmd})
+	res, err := s.proposeWhenFree(ctx, state.Command{UpdateService: cmd})
 	if err != nil {
 		return nil, err
 	}
@@ -295,7 +304,7 @@ func (s *service) CreateTask(ctx context.Context, req *connect.Request[shoalv1.C
 		name = "task-" + id[:6]
 	}
 	cmd := state.Command{CreateTask: &state.CreateTask{ID: id, Name: name, Node: req.Msg.Node, Spec: ts, Networks: nets,
-		Ports: ports, Created: time.Now().UnixMilli(), Later: req.Msg.Later}}
+		Ports: ports, Created: time.Now().UnixMilli(), Later: req.Msg.GetLater(), Docker: req.Msg.GetDocker()}}
 	res, err := s.createOnce(ctx, req.Header(), cmd, s.m.Propose)
 	if err := s.unlessMade(err, func(st *state.State) bool {
 		v, err := st.Task(id)
@@ -371,6 +380,7 @@ func (s *service) RenameTask(ctx context.Context, req *connect.Request[shoalv1.R
 
 func (s *service) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.UpdateTaskRequest]) (*connect.Response[shoalv1.UpdateTaskResponse], error) {
 	c := &state.UpdateTask{Ref: req.Msg.Ref, Restart: req.Msg.Restart}
+	c.Unlink = req.Msg.GetUnlink()
 	if r := req.Msg.Resources; r != nil {
 		set := api.ToResources(r)
 		c.Resources = &set
@@ -606,6 +616,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		now = s.m.withLevel(now, r.Level, r.Build)
 		now = s.m.withCapacity(now, r.NanoCpus, r.Memory, r.EngineLabels)
 		now = s.m.withEncryption(now, r)
+		now = s.m.withPlugins(now, r.GetVolumePlugins())
 	}
 	if known.Status != spec.NodeReady && !r.Wiring && !r.Halting || !now.SameOfItself(known) {
 		if err := s.m.spend(ctx, r.Node); err != nil {

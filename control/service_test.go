@@ -643,32 +643,6 @@ func TestEventStream(t *testing.T) {
 	}
 }
 
-// TestEventLogForgets: the log keeps the last ones, and numbers them through.
-func TestEventLogForgets(t *testing.T) {
-	l := newEventLog()
-	for i := range eventMemory + 10 {
-		l.add(time.UnixMilli(int64(i)), []state.Event{{Name: fmt.Sprint(i)}})
-	}
-	got, next, changed := l.from(0)
-	if len(got) != eventMemory || got[0].Name != "10" || next != eventMemory+10 {
-		t.Errorf("%d events from %s, next %d", len(got), got[0].Name, next)
-	}
-	if got, _, _ := l.from(next + 5); len(got) != 0 {
-		t.Errorf("%d events of the future", len(got))
-	}
-	l.add(time.UnixMilli(1), nil)
-	select {
-	case <-changed:
-		t.Error("woken by nothing")
-	default:
-	}
-	l.add(time.UnixMilli(1), []state.Event{{Name: "last"}})
-	<-changed
-	if got, _, _ := l.from(next); len(got) != 1 || got[0].Name != "last" {
-		t.Errorf("events %v", got)
-	}
-}
-
 // withWorker is a cluster of one manager and a worker.
 func withWorker(t *testing.T) (n, w *simNode) {
 	n = newCluster(t, 1)[0]

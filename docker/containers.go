@@ -21,14 +21,9 @@ import (
 // containerLabels are a task's own, and those by which Docker's tools know what a container
 // is of.
 func containerLabels(t spec.Task, services client.Names) map[string]string {
-	out := map[string]string{}
-	for k, v := range t.Spec.Labels {
-		out[k] = v
-	}
-	if t.Service != "" {
-		for k, v := range map[string]string{"node.id": t.Node, "service.id": t.Service, "service.name": services[t.Service], "task": "", "task.id": t.ID, "task.name": t.Name} {
-			out["com.docker.swarm."+k] = v
-		}
+	out := t.DockerLabels()
+	if name := services[t.Service]; t.Service != "" && name != "" {
+		out["com.docker.swarm.service.name"] = name
 	}
 	return out
 }
@@ -156,6 +151,9 @@ func containerOf(w *shoalv1.Task, t spec.Task, services client.Names, nets Netwo
 	h := out.HostConfig
 	h.Resources, h.GroupAdd = hostResources(ts), ts.Groups
 	h.DNS, h.DNSSearch, h.DNSOptions = ts.DNS, ts.DNSSearch, ts.DNSOptions
+	for _, m := range ts.Mounts {
+		h.Mounts = append(h.Mounts, mountOf(m))
+	}
 	if ts.Init {
 		h.Init = &ts.Init
 	}

@@ -16,7 +16,7 @@ import (
 func shown(s spec.ServiceSpec) swarm.ServiceSpec {
 	out := FromServiceSpec(s)
 	now := serviceSpec(s)
-	if r := out.Mode.Replicated; r != nil && r.Replicas == nil {
+	if r := out.Mode.Replicated; r != nil && r.Replicas == nil || out.Mode == (swarm.ServiceMode{}) {
 		out.Mode.Replicated = now.Mode.Replicated
 	}
 	if out.Mode.ReplicatedJob != nil {

@@ -165,6 +165,9 @@ func fitNames(t *spec.TaskSpec, warn warner) {
 }
 
 func fitVolume(m *spec.Mount, warn warner) {
+	if spec.VolumePlugin(m.Driver) != "" {
+		return
+	}
 	m.DriverOpts = withoutKeys(m.DriverOpts, func(key, _ string) bool {
 		if key == "size" {
 			warn("the option size of volume %s is ignored: the volume can fill the node's file system", m.Source)

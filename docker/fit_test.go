@@ -118,7 +118,7 @@ func TestNetworksThatASwarmAccepts(t *testing.T) {
 		`"Options": {"encrypted": "false"}`:               {"map[encrypted:false] []", ""},
 		`"Options": {"secure": "1", "icc": "false"}`:      {"map[icc:false] []", "option secure is ignored"},
 		`"IPAM": {"Config": [{"Subnet": "10.5.1.1/24"}]}`: {"map[] [10.5.1.0/24]", "is read as 10.5.1.0/24"},
-		`"EnableIPv6": true`:                              {"map[] []", "gets no IPv6"},
+		`"EnableIPv6": true`:                              {"map[] []", ""},
 
 		`"EnableIPv6": true, "IPAM": {"Config": [{"Subnet": "fd00::/64"}]}`: {"map[] [fd00::/64]", ""},
 	} {

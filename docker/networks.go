@@ -53,6 +53,7 @@ func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) 
 		out.Policy = p
 		delete(out.Options, policyOption)
 	}
+	out.Ipv6 = in.EnableIPv6 != nil && *in.EnableIPv6
 	if i := in.IPAM; i != nil {
 		if i.Driver != "" && i.Driver != "default" {
 			return nil, unsupported("IPAM driver %s is not supported: omit it", i.Driver)
@@ -65,7 +66,13 @@ func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) 
 			if c.Gateway.IsValid() {
 				out.Gateways = append(out.Gateways, c.Gateway.String())
 			}
-			if c.IPRange.IsValid() {
+			for name, a := range c.AuxAddress {
+				if out.Reserved == nil {
+					out.Reserved = map[string]string{}
+				}
+				out.Reserved[name] = a.String()
+			}
+			if out.Ipv6 = out.GetIpv6() && !c.Subnet.Addr().Is6(); c.IPRange.IsValid() {
 				out.IpRanges = append(out.IpRanges, c.IPRange.String())
 			}
 		}
@@ -99,7 +106,6 @@ func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings [
 		}
 		out.Options[spec.OptEncrypted] = "true"
 	}
-	hasIPv6 := false
 	if in.IPAM != nil {
 		ipam := *in.IPAM
 		ipam.Config, out.IPAM = slices.Clone(ipam.Config), &ipam
@@ -108,11 +114,10 @@ func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings [
 				warn("subnet %s is read as %s", c.Subnet, c.Subnet.Masked())
 			}
 			ipam.Config[i].Subnet, ipam.Config[i].IPRange = c.Subnet.Masked(), c.IPRange.Masked()
-			hasIPv6 = hasIPv6 || c.Subnet.Addr().Is6()
 		}
 	}
-	if in.EnableIPv6 != nil && *in.EnableIPv6 && !hasIPv6 {
-		warn("the network gets no IPv6 without a subnet: name an IPv4 subnet and an IPv6 subnet like fd00:1::/64")
+	if in.IPAM != nil && len(in.IPAM.Options) > 0 {
+		warn("the options of the IPAM driver are ignored")
 	}
 	return out, warnings
 }

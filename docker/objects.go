@@ -63,7 +63,7 @@ func Service(w *shoalv1.Service, nets Networks) (swarm.Service, error) {
 }
 
 func serviceOf(s spec.Service, revision uint64, nets Networks) swarm.Service {
-	out := swarm.Service{ID: s.ID, Meta: meta(s.Version, s.Created, 0), Spec: shown(s.Spec)}
+	out := swarm.Service{ID: s.ID, Meta: meta(s.Version, s.Created, s.Updated), Spec: shown(s.Spec)}
 	if s.Previous != nil {
 		p := shown(*s.Previous)
 		out.PreviousSpec = &p
@@ -81,7 +81,7 @@ func serviceOf(s spec.Service, revision uint64, nets Networks) swarm.Service {
 			done := instant(u.CompletedAt)
 			out.UpdateStatus.CompletedAt = &done
 		}
-		if u.StartedAt > 0 {
+		if u.StartedAt > s.Updated {
 			out.UpdatedAt = started
 		}
 	}
@@ -137,6 +137,8 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 		if t.Desired == spec.DesiredRunning {
 			out.DesiredState = swarm.TaskStateComplete
 		}
+	} else if t.Desired == spec.DesiredRunning && t.Status.State.Ended() { // schedulers take it for busy otherwise
+		out.DesiredState = swarm.TaskStateShutdown
 	}
 	out.Spec.ForceUpdate = of.GetSpec().GetForceUpdate()
 	state := t.Status.State
@@ -212,6 +214,14 @@ func Network(w *shoalv1.Network) (network.Network, error) {
 		}
 		if j := slices.IndexFunc(n.IPRanges, func(r netip.Prefix) bool { return s.Contains(r.Addr()) }); j >= 0 {
 			c.IPRange = n.IPRanges[j]
+		}
+		for name, a := range n.Reserved {
+			if s.Contains(a) {
+				if c.AuxAddress == nil {
+					c.AuxAddress = map[string]netip.Addr{}
+				}
+				c.AuxAddress[name] = a
+			}
 		}
 		out.IPAM.Config = append(out.IPAM.Config, c)
 		out.EnableIPv6 = out.EnableIPv6 || s.Addr().Is6()

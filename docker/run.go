@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -71,7 +72,9 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 		DNS: h.DNS, DNSSearch: h.DNSSearch, DNSOptions: h.DNSOptions, Links: h.Links, ExtraHosts: h.ExtraHosts}
 	t.Container = spec.Container{Image: c.Image, Entrypoint: c.Entrypoint, ReadOnly: h.ReadonlyRootfs, Privileged: h.Privileged, Groups: h.GroupAdd, Sysctls: h.Sysctls, Init: h.Init != nil && *h.Init,
 		CapAdd: without(h.CapAdd, "CAP_"), CapDrop: without(h.CapDrop, "CAP_"), SecurityOpt: h.SecurityOpt, ShmSize: h.ShmSize}
-	if c.Domainname != "" {
+	if c.Domainname != "" && c.Hostname == "" {
+		warn("the domain name is ignored without a host name")
+	} else if c.Domainname != "" {
 		t.Hostname += "." + c.Domainname
 	}
 	if c.Tty && !slices.ContainsFunc(c.Env, func(e string) bool { return strings.HasPrefix(e, "TERM=") }) {
@@ -79,6 +82,8 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 	}
 	if s := c.StopTimeout; s != nil && *s >= 0 {
 		t.StopGrace = spec.ExplicitDuration(time.Duration(*s) * time.Second)
+	} else if s != nil {
+		warn("a stop timeout without end is ignored: give it to 'docker stop'")
 	}
 	if err := refuseHost(h, warn); err != nil {
 		return out, nil, err
@@ -88,6 +93,9 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 	}
 	if t.Health, err = toHealth(c.Healthcheck); err != nil {
 		return out, nil, err
+	}
+	if name := h.LogConfig.Type; !isLogDriver(name) {
+		return out, nil, fmt.Errorf("error looking up logging plugin %s: plugin %q not found", name, name)
 	}
 	t.Log = toLog(swarm.Driver{Name: h.LogConfig.Type, Options: h.LogConfig.Config}, warn)
 	if err := setHostResources(&t, h.Resources); err != nil {
@@ -124,8 +132,6 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 // refuseHost names what of a container Shoal has not, if it would be another one without.
 func refuseHost(h *container.HostConfig, warn func(string, ...any)) error {
 	switch {
-	case h.VolumeDriver != "" && h.VolumeDriver != "local":
-		return unsupported("volume driver %s is not supported: use local, also for NFS by its options", h.VolumeDriver)
 	case len(h.DeviceRequests) > 0:
 		return unsupported("device requests (--gpus) are not supported: use --device")
 	case len(h.DeviceCgroupRules) > 0:
@@ -139,14 +145,19 @@ func refuseHost(h *container.HostConfig, warn func(string, ...any)) error {
 	case h.CPURealtimePeriod != 0 || h.CPURealtimeRuntime != 0:
 		return unsupported("limits of real-time scheduling are not supported: use --cpus")
 	}
-	for what, given := range map[string]bool{
-		"limits of disk bandwidth are": h.BlkioWeight != 0 || len(h.BlkioWeightDevice)+len(h.BlkioDeviceReadBps)+len(h.BlkioDeviceWriteBps)+len(h.BlkioDeviceReadIOps)+len(h.BlkioDeviceWriteIOps) > 0,
-		"the parent control group is":  h.CgroupParent != "",
-		"memory swappiness is":         h.MemorySwappiness != nil && *h.MemorySwappiness >= 0,
-		"--oom-kill-disable is":        h.OomKillDisable != nil && *h.OomKillDisable,
-		"options of storage are":       len(h.StorageOpt) > 0,
-	} {
-		if given {
+	ignored := map[string]bool{
+		"limits of disk bandwidth are":   h.BlkioWeight != 0 || len(h.BlkioWeightDevice)+len(h.BlkioDeviceReadBps)+len(h.BlkioDeviceWriteBps)+len(h.BlkioDeviceReadIOps)+len(h.BlkioDeviceWriteIOps) > 0,
+		"the parent control group is":    h.CgroupParent != "" || h.Cgroup != "",
+		"memory swappiness is":           h.MemorySwappiness != nil && *h.MemorySwappiness >= 0,
+		"--oom-kill-disable is":          h.OomKillDisable != nil && *h.OomKillDisable,
+		"options of storage are":         len(h.StorageOpt) > 0,
+		"annotations are":                len(h.Annotations) > 0,
+		"--cgroupns is":                  h.CgroupnsMode != "",
+		"masked and read-only paths are": h.MaskedPaths != nil || h.ReadonlyPaths != nil,
+		"limits for Windows are":         h.CPUCount != 0 || h.CPUPercent != 0 || h.IOMaximumIOps != 0 || h.IOMaximumBandwidth != 0,
+	}
+	for _, what := range slices.Sorted(maps.Keys(ignored)) {
+		if ignored[what] {
 			warn("%s ignored", what)
 		}
 	}
@@ -178,6 +189,9 @@ func setHostMounts(t *spec.TaskSpec, c *container.Config, h *container.HostConfi
 		if err != nil {
 			return err
 		}
+		if m.Type == spec.MountVolume {
+			m.Driver = spec.VolumePlugin(h.VolumeDriver)
+		}
 		t.Mounts = append(t.Mounts, m)
 	}
 	for _, target := range slices.Sorted(maps.Keys(h.Tmpfs)) {
@@ -196,7 +210,8 @@ func setHostMounts(t *spec.TaskSpec, c *container.Config, h *container.HostConfi
 	}
 	for _, target := range slices.Sorted(maps.Keys(c.Volumes)) {
 		if !slices.ContainsFunc(t.Mounts, func(m spec.Mount) bool { return m.At(target) }) {
-			t.Mounts = append(t.Mounts, spec.Mount{Type: spec.MountVolume, Target: target})
+			t.Mounts = append(t.Mounts, spec.Mount{Type: spec.MountVolume, Target: target,
+				Driver: spec.VolumePlugin(h.VolumeDriver)})
 		}
 	}
 	return nil
@@ -249,7 +264,13 @@ func setNetworks(out *Run, in container.CreateRequest, warn func(string, ...any)
 			}
 			out.Task.Links = append(out.Task.Links, e.Links...)
 			if len(e.MacAddress) > 0 {
-				warn("the MAC address is ignored, because Shoal's networks are routed")
+				a.MAC = e.MacAddress.String()
+			}
+			if e.IPAMConfig != nil && len(e.IPAMConfig.LinkLocalIPs) > 0 {
+				warn("link-local addresses on network %s are ignored, because Shoal's networks are routed", name)
+			}
+			if e.GwPriority != 0 {
+				warn("the gateway priority of network %s is ignored: the first network has the default route", name)
 			}
 			if len(e.DriverOpts) > 0 {
 				warn("options of network %s for this container are ignored", name)
@@ -271,7 +292,7 @@ func hostPorts(in network.PortMap) (out []spec.Port, err error) {
 				text = port.String()
 			}
 			if b.HostIP.IsValid() && !b.HostIP.IsUnspecified() {
-				text = "[" + b.HostIP.String() + "]:" + b.HostPort + ":" + port.String()
+				text = net.JoinHostPort(b.HostIP.Unmap().String(), b.HostPort) + ":" + port.String()
 			}
 			ps, err := client.ParsePublish(text, spec.PortHost)
 			if err != nil {

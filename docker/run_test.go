@@ -88,7 +88,7 @@ func TestToRunRefuses(t *testing.T) {
 	if _, _, err := ToRun(container.CreateRequest{}); err == nil {
 		t.Error("there is nothing to run")
 	}
-	in := posted(t, `{"HostConfig":{"BlkioWeight":100,"LogConfig":{"Type":"syslog"}}}`)
+	in := posted(t, `{"HostConfig":{"BlkioWeight":100,"LogConfig":{"Type":"gelf"}}}`)
 	if _, warnings, err := ToRun(in); err != nil || len(warnings) != 2 {
 		t.Errorf("%v %q", err, warnings)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"os"
 	"slices"
@@ -372,9 +371,6 @@ func toMount(m mount.Mount, warn func(string, ...any)) (spec.Mount, error) {
 	if v := m.VolumeOptions; v != nil {
 		out.NoCopy, out.Labels = v.NoCopy, v.Labels
 		if d := v.DriverConfig; d != nil {
-			if d.Name != "" && d.Name != "local" {
-				return out, unsupported("volume driver %s is not supported: use local, also for NFS by its options", d.Name)
-			}
 			out.Driver, out.DriverOpts = d.Name, d.Options
 		}
 		out.Subpath = v.Subpath
@@ -447,32 +443,6 @@ func toPolicy(u *swarm.UpdateConfig) *spec.UpdateConfig {
 // ratio is the decimal number that was written, not the binary one nearest to it.
 func ratio(f float32) float64 {
 	out, _ := strconv.ParseFloat(strconv.FormatFloat(float64(f), 'g', -1, 32), 64)
-	return out
-}
-
-// toLog keeps output in files of the node, whatever driver is asked for.
-func toLog(d swarm.Driver, warn func(string, ...any)) spec.LogConfig {
-	var out spec.LogConfig
-	switch d.Name {
-	case "", "json-file", "local":
-		out.Driver = d.Name
-	default:
-		warn("log driver %s is not supported: output stays on the node, where 'service logs' reads it", d.Name)
-		return out
-	}
-	if v, ok := d.Options["max-size"]; ok {
-		if n, err := spec.ParseBytes(v); err == nil && n > 0 {
-			out.Size = min(max(n, spec.MinLogSize), spec.MaxLogSize)
-		}
-	}
-	if n, err := strconv.Atoi(d.Options["max-file"]); err == nil && n > 0 {
-		out.Files = min(n, spec.MaxLogFiles)
-	}
-	for _, k := range slices.Sorted(maps.Keys(d.Options)) {
-		if (k != "max-size" || out.Size == 0) && (k != "max-file" || out.Files == 0) {
-			warn("log option %s=%s is ignored: the options are max-size, like 10m, and max-file, like 3", k, d.Options[k])
-		}
-	}
 	return out
 }
 

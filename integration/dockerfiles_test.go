@@ -116,7 +116,7 @@ func TestDockerContainers(t *testing.T) {
 	docker("c1", "pause", "c1")
 	docker("c1", "rm", "-f", "c1")
 	docker("", "create", "--name", "c2", "web:1")
-	refused("start it first", "export", "c2")
+	docker("from the image", "export", "c2")
 	if out := docker("", "diff", "c2"); out != "" {
 		t.Errorf("diff of what was never started: %s", out)
 	}

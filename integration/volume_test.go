@@ -170,7 +170,7 @@ func TestVolumes(t *testing.T) {
 		}
 		return nil
 	})
-	s.fails("node1", "volume driver rexray is not supported: use local, also for NFS by its options", "shoal volume create --driver rexray x1")
+	s.fails("node1", "volume plugin rexray is not on this node", "shoal volume create --driver rexray x1")
 	s.fails("node1", "volume mem is there with other options", "shoal volume create --opt type=tmpfs --opt device=tmpfs mem")
 	s.fails("node1", "can't connect to the server", "shoal run --rm --mount 'source=nfs,target=/x,volume-opt=type=nfs,volume-opt=device=127.0.0.1:/x,volume-opt=o=port=1' box:1 true")
 }

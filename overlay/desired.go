@@ -200,7 +200,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 		}
 		seen[a.Network] = true
 		eth, number := iface(a, i)
-		mac := cmp.Or(a.MAC, endpointMAC(addrs[0]))
+		mac := cmp.Or(a.MAC, spec.EndpointMAC(addrs[0]))
 		s.Add(Port{Netns: n.ns, Dev: dev, Network: n.ID, Task: b.Task, TaskNetns: b.Netns, Eth: eth, MAC: mac, MTU: n.mtu, Less: n.less})
 		s.devSysctls(n.ns, dev)
 		// The task knows its next hop's address, and who asks for it is remembered:
@@ -451,14 +451,6 @@ func gwPrefix(a netip.Addr) netip.Prefix {
 		return netip.PrefixFrom(a, 64)
 	}
 	return host(a)
-}
-
-// endpointMAC is a locally administered unicast address (IEEE 802) that carries
-// the last four octets of the endpoint's address, so that it is stable.
-func endpointMAC(a netip.Addr) string {
-	b := a.AsSlice()
-	b = b[len(b)-4:]
-	return net.HardwareAddr{0x06, 0x53, b[0], b[1], b[2], b[3]}.String()
 }
 
 // ifName is prefix and ID as a device name, at most 15 characters (IFNAMSIZ

@@ -54,6 +54,8 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/RemoveNode":        users(),
 	"/shoal.v1.Control/Events":            users(),
 	"/shoal.v1.Control/Watch":             users(),
+	"/shoal.v1.Control/ShowCluster":       users(),
+	"/shoal.v1.Control/UpdateCluster":     users(),
 	"/shoal.v1.Control/ShowToken":         users(),
 	"/shoal.v1.Control/RotateToken":       users(),
 	"/shoal.v1.Control/ShowCA":            users(),
@@ -79,6 +81,7 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/ListAttachable":   own(),
 	"/shoal.v1.Control/ListAttached":     own(),
 	"/shoal.v1.Control/ChangeAttached":   own(),
+	"/shoal.v1.Control/ChangeOwnTask":    own(),
 	"/shoal.v1.Control/OfferAddress":     own(),
 	LeaderPath:                           {Who: Nodes, Body: 1},
 
@@ -120,6 +123,12 @@ var Table = map[string]Rule{
 	"/shoal.v1.Node/Requests":     onNode(),
 	"/shoal.v1.Node/Examine":      onNode(),
 	"/shoal.v1.Node/Flows":        onNode(),
+
+	"/shoal.v1.Node/LocalTasks":    onNode(),
+	"/shoal.v1.Node/LocalEvents":   onNode(),
+	"/shoal.v1.Node/RecordEvent":   onNode(),
+	"/shoal.v1.Node/RegistryLogin": onNode(),
+	"/shoal.v1.Node/VolumeKeep":    onNode(),
 
 	"/shoal.v1.Local/Info":   {Who: Local, Body: maxBody},
 	"/shoal.v1.Local/Init":   {Who: Local, Body: maxBody},

@@ -66,6 +66,22 @@ type Rooted interface {
 	Commit(ctx context.Context, id string, s CommitSpec) (digest string, err error)
 }
 
+// Maker makes the files and volumes of a container before its first start. [Runtime] may have it.
+type Maker interface {
+	// Make leaves a task that has ended without having run, with the error spec.NeverStarted.
+	Make(ctx context.Context, t Task) error
+}
+
+// BoxMaker is the part of a [Maker] that an [Executor] does. Start goes on with these files.
+type BoxMaker interface {
+	Make(ctx context.Context, b Box) error
+}
+
+// Sizer measures the files that a container has beyond its image's. [Runtime] and [Executor] may have it.
+type Sizer interface {
+	Size(ctx context.Context, id string) (bytes int64, err error)
+}
+
 // DockerSocket is the name of the socket of Docker's API in a box's directory.
 const DockerSocket = "docker.sock"
 

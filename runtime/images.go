@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"time"
 )
@@ -16,6 +17,8 @@ type Image struct {
 	Created time.Time
 	InUse   []string // names of tasks
 	Damaged bool     // something of it is missing
+	Labels  map[string]string
+	Parent  string // digest of the image that it was committed from
 }
 
 // Images are those of a node.
@@ -78,4 +81,13 @@ type LayerPuller interface {
 type ImagePusher interface {
 	// PushImage returns the digest and the size of the manifest that was pushed.
 	PushImage(ctx context.Context, image, auth string, layer func(LayerProgress)) (digest string, size int64, err error)
+}
+
+// ErrLoginRefused is a registry's answer to a wrong login.
+var ErrLoginRefused = errors.New("401 Unauthorized: check the user and the password")
+
+// LoginChecker tries logins at registries. [Images] may have it.
+type LoginChecker interface {
+	// CheckLogin returns ErrLoginRefused if the registry refuses the login, which names that registry.
+	CheckLogin(ctx context.Context, auth string) error
 }

@@ -283,7 +283,12 @@ type AttachSpec struct {
 	Rows, Cols     uint16
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
+	// KeepInput leaves the program's input open for who attaches next. The end of Stdin ends the connection instead.
+	KeepInput bool
 }
+
+// ErrDetached is the end of a connection to a program that goes on: see AttachSpec.KeepInput.
+var ErrDetached = errors.New("detached")
 
 // Process is a command that Exec started, which is killed when Exec's context
 // ends, unless it was detached by then; or a program that Attach is connected to.

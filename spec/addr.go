@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"net"
 	"net/netip"
 	"strings"
 )
@@ -24,4 +25,11 @@ func Family(a netip.Addr) string {
 		return "IPv6"
 	}
 	return "IPv4"
+}
+
+// EndpointMAC returns the MAC address of a task's interface that has asked for none. It is locally administered,
+// and carries the last four octets of the interface's first address, so that it is stable.
+func EndpointMAC(a netip.Addr) string {
+	b := a.As16()
+	return net.HardwareAddr{0x06, 0x53, b[12], b[13], b[14], b[15]}.String()
 }

@@ -134,7 +134,7 @@ func (s *Sandbox) equal(o *Sandbox) bool {
 		s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
-			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases)
+			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases) && slices.Equal(a.Links, b.Links)
 	})
 }
 

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,14 +19,65 @@ const (
 	MaxLogFiles     = 1000
 )
 
+// Log drivers, in Docker's words. All but LogNone keep the output in files on the node.
+const (
+	LogJSONFile = "json-file"
+	LogLocal    = "local"
+	LogNone     = "none"
+	LogJournald = "journald" // also sends it to the node's journal
+	LogSyslog   = "syslog"   // also sends it to a syslog server
+)
+
+// LogDrivers returns the names of all log drivers.
+func LogDrivers() []string { return []string{LogJournald, LogJSONFile, LogLocal, LogNone, LogSyslog} }
+
 // LogConfig is how a node keeps a task's output: in Files files of Size bytes, of which
 // the oldest is dropped for another. 0: the default.
 type LogConfig struct {
-	// Driver is the word that was typed, of Docker's for files on the node: json-file or
-	// local. They make no difference.
-	Driver string `json:"driver,omitempty" level:"3"`
+	Driver string `json:"driver,omitempty" level:"3"` // empty: LogJSONFile
 	Size   int64  `json:"size,omitempty" level:"3"`
 	Files  int    `json:"files,omitempty" level:"3"`
+
+	// Tag is the name under which LogJournald and LogSyslog send lines: see [LogConfig.ExpandTag].
+	Tag string `json:"tag,omitempty" level:"10"`
+	// Address, Facility and Format are the options of LogSyslog.
+	Address  string `json:"address,omitempty" level:"10"`
+	Facility string `json:"facility,omitempty" level:"10"`
+	Format   string `json:"format,omitempty" level:"10"`
+	// Labels and Env name the labels and variables that LogJournald adds to each line, with commas between them.
+	Labels string `json:"labels,omitempty" level:"10"`
+	Env    string `json:"env,omitempty" level:"10"`
+}
+
+// OnlyFiles reports whether the driver keeps the output in files and does nothing else.
+func (c LogConfig) OnlyFiles() bool {
+	return c.Driver == "" || c.Driver == LogJSONFile || c.Driver == LogLocal
+}
+
+// NeedsLevel returns the feature level that the driver needs.
+func (c LogConfig) NeedsLevel() (level int, what string) {
+	if !c.OnlyFiles() {
+		return LevelContainers, "driver " + c.Driver
+	}
+	return 0, ""
+}
+
+// logOption is an option of drivers that send lines elsewhere.
+type logOption struct {
+	key     string
+	value   *string
+	drivers []string
+}
+
+func (c *LogConfig) sendOptions() []logOption {
+	return []logOption{
+		{"tag", &c.Tag, []string{LogJournald, LogSyslog}},
+		{"syslog-address", &c.Address, []string{LogSyslog}},
+		{"syslog-facility", &c.Facility, []string{LogSyslog}},
+		{"syslog-format", &c.Format, []string{LogSyslog}},
+		{"labels", &c.Labels, []string{LogJournald}},
+		{"env", &c.Env, []string{LogJournald}},
+	}
 }
 
 // ParseLog reads Docker's --log-driver and --log-opt KEY=VALUE.
@@ -36,40 +88,63 @@ func ParseLog(driver string, opts []string) (LogConfig, error) {
 		if !ok {
 			return LogConfig{}, fmt.Errorf("log option %q: want KEY=VALUE, such as max-size=10m", o)
 		}
-		switch k {
-		case "max-size":
-			n, err := ParseBytes(v)
-			if err != nil {
-				return LogConfig{}, fmt.Errorf("log option %q: %w", o, err)
-			}
-			if n == 0 { // which stands for the default
-				return LogConfig{}, fmt.Errorf("log option %q: a file must have room for some lines: use %d bytes or more", o, MinLogSize)
-			}
-			c.Size = n
-		case "max-file":
-			n, err := strconv.Atoi(v)
-			if err != nil || n < 1 {
-				return LogConfig{}, fmt.Errorf("log option %q: want a number of files, 1 to %d", o, MaxLogFiles)
-			}
-			c.Files = n
-		default:
-			return LogConfig{}, fmt.Errorf("log option %q is unknown: use max-size or max-file", o)
+		if err := c.SetOption(k, v); err != nil {
+			return LogConfig{}, err
 		}
 	}
 	return c, c.Validate()
 }
 
+// SetOption sets one of Docker's --log-opt. Whether it suits the driver is for Validate to say.
+func (c *LogConfig) SetOption(key, value string) error {
+	o := key + "=" + value
+	switch key {
+	case "max-size":
+		n, err := ParseBytes(value)
+		if err != nil {
+			return fmt.Errorf("log option %q: %w", o, err)
+		}
+		if n == 0 { // which stands for the default
+			return fmt.Errorf("log option %q: a file must have room for some lines: use %d bytes or more", o, MinLogSize)
+		}
+		c.Size = n
+		return nil
+	case "max-file":
+		n, err := strconv.Atoi(value)
+		if err != nil || n < 1 {
+			return fmt.Errorf("log option %q: want a number of files, 1 to %d", o, MaxLogFiles)
+		}
+		c.Files = n
+		return nil
+	}
+	for _, known := range c.sendOptions() {
+		if known.key == key {
+			*known.value = value
+			return nil
+		}
+	}
+	return fmt.Errorf("log option %q is unknown: use max-size or max-file; with journald also tag, labels or env; "+
+		"with syslog also tag, syslog-address, syslog-facility or syslog-format", o)
+}
+
 // Validate reports the first thing wrong.
 func (c LogConfig) Validate() error {
 	switch {
-	case c.Driver != "" && c.Driver != "json-file" && c.Driver != "local":
-		return fmt.Errorf("log driver %q: not supported: use json-file or local; the node keeps output in files, which 'shoal logs' reads", c.Driver)
+	case c.Driver != "" && !slices.Contains(LogDrivers(), c.Driver):
+		return fmt.Errorf("log driver %q: not supported: use one of %s", c.Driver, strings.Join(LogDrivers(), ", "))
 	case c.Size != 0 && (c.Size < MinLogSize || c.Size > MaxLogSize):
 		return fmt.Errorf("log files of %d bytes: use %d to %d", c.Size, MinLogSize, MaxLogSize)
 	case c.Files < 0 || c.Files > MaxLogFiles:
 		return fmt.Errorf("%d log files: use 1 to %d", c.Files, MaxLogFiles)
+	case c.Driver == LogNone && (c.Size != 0 || c.Files != 0):
+		return errors.New("log driver none keeps no files: leave max-size and max-file out")
 	}
-	return nil
+	for _, o := range c.sendOptions() {
+		if *o.value != "" && !slices.Contains(o.drivers, c.Driver) {
+			return fmt.Errorf("log option %s needs the log driver %s", o.key, strings.Join(o.drivers, " or "))
+		}
+	}
+	return c.validateSending()
 }
 
 // Limits are the bytes of a file and the number of files, with defaults applied, also for
@@ -95,6 +170,11 @@ func (c LogConfig) Options() map[string]string {
 	}
 	if c.Files > 0 {
 		out["max-file"] = strconv.Itoa(c.Files)
+	}
+	for _, o := range c.sendOptions() {
+		if *o.value != "" {
+			out[o.key] = *o.value
+		}
 	}
 	return out
 }

@@ -12,11 +12,21 @@ func TestParseLog(t *testing.T) {
 		wrong        string
 	}{
 		{"", "", LogConfig{}, ""},
-		{"json-file", "max-size=10m max-file=5", LogConfig{"json-file", 10 << 20, 5}, ""},
-		{"local", "max-file=1", LogConfig{"local", 0, 1}, ""},
-		{"", "max-size=1 max-size=2g", LogConfig{"", 2 << 30, 0}, ""},
-		{"syslog", "", LogConfig{}, `log driver "syslog"`},
-		{"none", "", LogConfig{}, `log driver "none"`},
+		{"json-file", "max-size=10m max-file=5", LogConfig{Driver: "json-file", Size: 10 << 20, Files: 5}, ""},
+		{"local", "max-file=1", LogConfig{Driver: "local", Files: 1}, ""},
+		{"", "max-size=1 max-size=2g", LogConfig{Size: 2 << 30}, ""},
+		{"gelf", "", LogConfig{}, `log driver "gelf"`},
+		{"none", "", LogConfig{Driver: "none"}, ""},
+		{"none", "max-file=2", LogConfig{}, "keeps no files"},
+		{"journald", "tag={{.Name}} labels=a,b", LogConfig{Driver: "journald", Tag: "{{.Name}}", Labels: "a,b"}, ""},
+		{"journald", "tag={{.Colour}}", LogConfig{}, "use text with {{.ID}}"},
+		{"journald", "tag={{.ID", LogConfig{}, "use text with {{.ID}}"},
+		{"journald", "syslog-facility=mail", LogConfig{}, "needs the log driver syslog"},
+		{"", "tag=x", LogConfig{}, "needs the log driver journald or syslog"},
+		{"syslog", "syslog-address=udp://[::1]", LogConfig{Driver: "syslog", Address: "udp://[::1]"}, ""},
+		{"syslog", "syslog-address=tcp+tls://host", LogConfig{}, "for TLS, send to a relay"},
+		{"syslog", "syslog-facility=24", LogConfig{}, "0 to 23"},
+		{"syslog", "syslog-format=json", LogConfig{}, "use rfc3164"},
 		{"", "max-size", LogConfig{}, "want KEY=VALUE"},
 		{"", "max-size=", LogConfig{}, "max-size="},
 		{"", "max-size=0", LogConfig{}, "room for some lines"},
@@ -46,7 +56,7 @@ func TestParseLog(t *testing.T) {
 		{LogConfig{}, DefaultLogSize, DefaultLogFiles},
 		{LogConfig{Files: 1}, DefaultLogSize, 1},
 		{LogConfig{Size: -1, Files: 7}, DefaultLogSize, DefaultLogFiles},
-		{LogConfig{Driver: "syslog", Size: 1 << 20, Files: 7}, DefaultLogSize, DefaultLogFiles},
+		{LogConfig{Driver: "gelf", Size: 1 << 20, Files: 7}, DefaultLogSize, DefaultLogFiles},
 	} {
 		if size, files := tc.c.Limits(); size != tc.size || files != tc.files {
 			t.Errorf("%+v: %d files of %d", tc.c, files, size)

@@ -90,7 +90,7 @@ func (m Mount) Validate() error {
 		if m.Subpath != "" && (path.IsAbs(m.Subpath) || slices.Contains(strings.Split(m.Subpath, "/"), "..")) {
 			return fmt.Errorf("volume-subpath %q: want a relative path in the volume, without '..'", m.Subpath)
 		}
-		return ValidateVolumeOptions(m.DriverOpts)
+		return ValidateDriverOptions(m.Driver, m.DriverOpts)
 	case MountTmpfs:
 		if m.Source != "" {
 			return fmt.Errorf("a tmpfs at %s has no source: leave %q out", m.Target, m.Source)
@@ -135,14 +135,6 @@ var volumeRE = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]+$`)
 func ValidateVolumeName(name string) error {
 	if !volumeRE.MatchString(name) || len(name) > 255 {
 		return fmt.Errorf("volume name %q: use two or more of letters, digits, '_', '.' and '-', the first a letter or digit; a directory of the node is given by its whole path", name)
-	}
-	return nil
-}
-
-// ValidateVolumeDriver refuses every driver but local, which "" stands for.
-func ValidateVolumeDriver(driver string) error {
-	if driver != "" && driver != "local" {
-		return fmt.Errorf("volume driver %s is not supported: use local, also for NFS by its options", driver)
 	}
 	return nil
 }

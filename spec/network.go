@@ -66,9 +66,11 @@ type Network struct {
 	Node     string            `json:"node,omitempty"` // DriverBridge: ID of the only node it is on
 	// Encrypted: its packets leave a node only through WireGuard. A node without WireGuard
 	// gets no task of it.
-	Encrypted bool   `json:"encrypted,omitempty" level:"6"`
-	Version   uint64 `json:"version"` // raft index of the last change
-	Created   int64  `json:"created"` // Unix milliseconds, set by the proposer
+	Encrypted bool `json:"encrypted,omitempty" level:"6"`
+	// Reserved are addresses that no task gets, by names that the user chose.
+	Reserved map[string]netip.Addr `json:"reserved,omitempty" level:"10"`
+	Version  uint64                `json:"version"` // raft index of the last change
+	Created  int64                 `json:"created"` // Unix milliseconds, set by the proposer
 	// Policy is PolicyDeny if only connections that a rule allows may pass.
 	Policy string `json:"policy,omitempty" level:"6"`
 	// Unattachable is set if workers can't attach containers of other programs.
@@ -77,7 +79,7 @@ type Network struct {
 
 // Clone returns a deep copy.
 func (n Network) Clone() Network {
-	n.Labels, n.Options = maps.Clone(n.Labels), maps.Clone(n.Options)
+	n.Labels, n.Options, n.Reserved = maps.Clone(n.Labels), maps.Clone(n.Options), maps.Clone(n.Reserved)
 	n.Subnets, n.Gateways, n.IPRanges = slices.Clone(n.Subnets), slices.Clone(n.Gateways), slices.Clone(n.IPRanges)
 	return n
 }

@@ -287,6 +287,15 @@ func (s ServiceSpec) RestartWait(attempt int) time.Duration {
 	return delay
 }
 
+// RestartWaitAfter is RestartWait after an end in a given state. A program that has completed has not failed, so its
+// wait grows only up to a second: people use such services as timers.
+func (s ServiceSpec) RestartWaitAfter(ended TaskState, attempt int) time.Duration {
+	if ended == TaskComplete {
+		return min(s.RestartWait(attempt), max(s.RestartDelay, time.Second))
+	}
+	return s.RestartWait(attempt)
+}
+
 // Global tells whether there is a task on each node.
 func (s ServiceSpec) Global() bool { return s.Mode == ModeGlobal || s.Mode == ModeGlobalJob }
 
@@ -547,6 +556,8 @@ type Service struct {
 	// Update.
 	Previous *ServiceSpec  `json:"previous_spec,omitempty" level:"2"`
 	Update   *UpdateStatus `json:"update_status,omitempty" level:"2"`
+	// Updated is when the spec last changed, in Unix milliseconds; 0: never, or not known.
+	Updated int64 `json:"updated,omitempty" level:"10"`
 }
 
 // Clone returns a deep copy.

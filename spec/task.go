@@ -148,6 +148,8 @@ type Attachment struct {
 	// Service is the ID of the service of which an attached container is a backend on this
 	// network, see [ServiceSpec.Attach]. Joined grows when it changes.
 	Service string `json:"service,omitempty" level:"7"`
+	// Links are like those of [TaskSpec], and were given when the task was connected.
+	Links []string `json:"links,omitempty" level:"10"`
 }
 
 // Task is one run of a program on one node: a replica of a service, or on its
@@ -180,6 +182,34 @@ type Task struct {
 	Stopping *Stopping `json:"stopping,omitempty" level:"3"`
 	// Unready is why an attached container can't serve, according to its owner: "paused".
 	Unready string `json:"unready,omitempty" level:"7"`
+	// Docker is the container as a client of Docker's API posted it, in JSON. Only that API reads it.
+	Docker string `json:"docker,omitempty" level:"10"`
+}
+
+// ServiceName returns the name of the task's service, with which its own name begins; "" if it has none.
+func (t Task) ServiceName() string {
+	parts := strings.Split(t.Name, ".")
+	if t.Service == "" || len(parts) < 3 {
+		return ""
+	}
+	return strings.Join(parts[:len(parts)-2], ".")
+}
+
+// DockerLabels returns the task's labels, and those by which Docker's tools know its service.
+func (t Task) DockerLabels() map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, t.Spec.Labels)
+	if t.Service != "" {
+		const swarm = "com.docker.swarm."
+		out[swarm+"node.id"], out[swarm+"service.id"], out[swarm+"service.name"] = t.Node, t.Service, t.ServiceName()
+		out[swarm+"task"], out[swarm+"task.id"], out[swarm+"task.name"] = "", t.ID, t.Name
+	}
+	return out
+}
+
+// Unstarted reports whether the task was created to be started later, and nobody has started it yet.
+func (t Task) Unstarted() bool {
+	return t.Run == 0 && t.Status.State.Ended() && t.Status.Message == NeverStarted
 }
 
 // StopWith returns the signal and the grace period of the task's stop. A signal that is
@@ -213,6 +243,7 @@ func CloneAttachments(in []Attachment) []Attachment {
 	out := slices.Clone(in)
 	for i := range out {
 		out[i].Addrs, out[i].Aliases = slices.Clone(out[i].Addrs), slices.Clone(out[i].Aliases)
+		out[i].Links = slices.Clone(out[i].Links)
 	}
 	return out
 }
@@ -288,6 +319,8 @@ type Node struct {
 	Encrypts       bool            `json:"encrypts,omitempty" level:"6"`
 	EncryptsWhy    string          `json:"encrypts_why,omitempty" level:"6"`
 	EncryptionKeys []EncryptionKey `json:"encryption_keys,omitempty" level:"6"`
+	// VolumePlugins are the sorted names of those that answer on the node.
+	VolumePlugins []string `json:"volume_plugins,omitempty" level:"10"`
 }
 
 // Bounds of what a node says of its labels.
@@ -329,14 +362,14 @@ func (n Node) SameOfItself(o Node) bool {
 	return n.Addr == o.Addr && n.ControlPort == o.ControlPort && n.GossipPort == o.GossipPort && n.DataPath == o.DataPath &&
 		n.Platform == o.Platform && n.Containers == o.Containers && n.ContainersWhy == o.ContainersWhy &&
 		n.Level == o.Level && n.Build == o.Build && n.NanoCPUs == o.NanoCPUs && n.Memory == o.Memory &&
-		maps.Equal(n.EngineLabels, o.EngineLabels) &&
+		maps.Equal(n.EngineLabels, o.EngineLabels) && slices.Equal(n.VolumePlugins, o.VolumePlugins) &&
 		n.Encrypts == o.Encrypts && n.EncryptsWhy == o.EncryptsWhy && SameEncryptionKeys(n.EncryptionKeys, o.EncryptionKeys)
 }
 
 // Clone returns a deep copy.
 func (n Node) Clone() Node {
 	n.Labels, n.EngineLabels = maps.Clone(n.Labels), maps.Clone(n.EngineLabels)
-	n.PublicKey = slices.Clone(n.PublicKey)
+	n.PublicKey, n.VolumePlugins = slices.Clone(n.PublicKey), slices.Clone(n.VolumePlugins)
 	n.EncryptionKeys = slices.Clone(n.EncryptionKeys) // their bytes are never changed
 	return n
 }

@@ -65,6 +65,9 @@ type Command struct {
 
 	ReportVolumes *ReportVolumes `json:"report_volumes,omitempty" level:"8"`
 	MoveVolume    *MoveVolume    `json:"move_volume,omitempty" level:"8"`
+
+	UpdateCluster *UpdateCluster `json:"update_cluster,omitempty" level:"10"`
+	OpenCluster   *OpenCluster   `json:"open_cluster,omitempty" level:"10"`
 }
 
 // Cluster is what is fixed at init.
@@ -97,6 +100,8 @@ type CreateNetwork struct {
 	// HostRoutes are the prefixes that the proposer's host routes elsewhere: no
 	// subnet may overlap one. Default routes among them are ignored.
 	HostRoutes []netip.Prefix `json:"host_routes,omitempty"`
+	// IPv6 adds a subnet of IPv6 if the network has none.
+	IPv6 bool `json:"ipv6,omitempty" level:"10"`
 }
 
 // RemoveNetwork removes a network that nothing uses.
@@ -113,6 +118,7 @@ type ConnectNetwork struct {
 	Addrs   []netip.Addr `json:"addrs,omitempty"` // of the task, or VIPs
 	Iface   string       `json:"iface,omitempty" level:"6"`
 	MAC     string       `json:"mac,omitempty" level:"6"`
+	Links   []string     `json:"links,omitempty" level:"10"` // of a task
 }
 
 // DisconnectNetwork takes a task or a service off a network.
@@ -160,6 +166,8 @@ type CreateTask struct {
 	Created  int64                    `json:"created"`            // Unix milliseconds
 	// Later: it has its name and its node, and begins to run with StartTask.
 	Later bool `json:"later,omitempty" level:"5"`
+	// Docker is what a client of Docker's API posted: see spec.Task.
+	Docker string `json:"docker,omitempty" level:"10"`
 }
 
 // StopTask asks for the end of a task. A service's task is replaced by another,
@@ -197,6 +205,7 @@ type UpdateTask struct {
 	Resources *spec.Resources `json:"resources,omitempty" level:"5"` // all of them; nil: they stay
 	Restart   *string         `json:"restart,omitempty" level:"5"`   // nil: it stays
 	Attached  *Attached       `json:"attached,omitempty" level:"7"`
+	Unlink    string          `json:"unlink,omitempty" level:"10"` // the alias of a link to remove
 }
 
 // Attached is what is known of another program's container (spec.Owner) since it was attached.

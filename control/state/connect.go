@@ -41,6 +41,9 @@ func freeIface(as []spec.Attachment, asked ...spec.NetworkAttachment) string {
 // rewire brings a task's attachments to what is wanted, without touching those
 // that stay. What leaves keeps its address until the node has taken it off.
 func (s *State) rewire(t *task, want []spec.NetworkAttachment, u *undo) error {
+	if !t.holds() {
+		return s.rewireStopped(t, want)
+	}
 	as := spec.CloneAttachments(t.Attachments)
 	changed := false
 	for i := range as {
@@ -60,7 +63,7 @@ func (s *State) rewire(t *task, want []spec.NetworkAttachment, u *undo) error {
 			continue
 		}
 		if i >= 0 {
-			return failf(ErrInUse, "task %s is just leaving network %s: try again in a moment", t.Name, s.networks[w.Network].Name)
+			return failf(ErrEnding, "task %s is just leaving network %s: try again in a moment", t.Name, s.networks[w.Network].Name)
 		}
 		a, err := s.attach(t, w, u)
 		if err != nil {
@@ -130,10 +133,7 @@ func (s *State) target(ref string) (*service, *task, error) {
 	if t.Service != "" {
 		return nil, nil, failf(ErrInvalid, "task %s is of service %s: connect or disconnect the service", t.Name, s.services[t.Service].Spec.Name)
 	}
-	if !t.Live() {
-		return nil, nil, failf(ErrInvalid, "task %s is not running: it is %s", t.Name, t.Status.State)
-	}
-	return nil, t, nil
+	return nil, t, s.connectable(t)
 }
 
 func (s *State) connectNetwork(c *ConnectNetwork) Result {
@@ -146,7 +146,13 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 		return Result{Err: err}
 	}
 	add := spec.NetworkAttachment{Network: n.ID, Aliases: c.Aliases, Addrs: c.Addrs, Iface: c.Iface, MAC: c.MAC}
+	if err := checkLinks(c.Links); err != nil {
+		return Result{Err: err}
+	}
 	if v != nil {
+		if len(c.Links) > 0 {
+			return Result{Err: failf(ErrInvalid, "service %s can't be connected with links: use aliases", v.Spec.Name)}
+		}
 		if v.On(n.ID) {
 			return Result{Err: failf(ErrExists, "service %s is on network %s already", v.Spec.Name, n.Name)}
 		}
@@ -161,7 +167,7 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 	if other := s.tasks[t.Spec.NetworkOf]; other != nil {
 		return Result{Err: failf(ErrInvalid, "task %s shares the network of task %s, and is on no other: connect task %s", t.Name, other.Name, other.Name)}
 	}
-	if !n.Wired() {
+	if !n.Wired() && t.holds() {
 		return Result{Err: failf(ErrInvalid, "a running task can't be connected to network %[2]s: create a new task instead of %[1]s", t.Name, n.Name)}
 	}
 	if slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool { return a.Network == n.ID && a.Leaving == 0 }) {
@@ -185,6 +191,7 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 		u.run()
 		return Result{Err: fmt.Errorf("task %s: %w", t.Name, err)}
 	}
+	t.setLinks(n.ID, c.Links)
 	s.bindTask(t)
 	s.event("network", "connect", n.ID, n.Name, "task", t.Name)
 	out := t.Task
@@ -218,7 +225,7 @@ func (s *State) disconnectNetwork(c *DisconnectNetwork) Result {
 	if !slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool { return a.Network == n.ID && a.Leaving == 0 }) {
 		return Result{Err: failf(ErrInvalid, "task %s is not on network %s", t.Name, n.Name)}
 	}
-	if !n.Wired() {
+	if !n.Wired() && t.holds() {
 		return Result{Err: failf(ErrInvalid, "task %s can't be disconnected from network %s: create a new task", t.Name, n.Name)}
 	}
 	want := slices.DeleteFunc(t.wants(), func(a spec.NetworkAttachment) bool { return a.Network == n.ID })

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/shoalnet/shoal/spec"
@@ -60,6 +61,11 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 // rulesOf are those of a service's tasks.
 func (s *State) rulesOf(v *service) []rule {
 	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, v.Spec.Task.Image, s.specLevel(v.Spec))
+	for _, name := range v.Spec.Task.VolumePlugins() {
+		// A plugin that restarts leaves its volumes mounted.
+		rules = append(rules, rule{name: "volume plugin " + name, mend: "start the plugin on a node", lapses: true,
+			fits: func(n spec.Node) bool { return slices.Contains(n.VolumePlugins, name) }})
+	}
 	if ps := v.Spec.Platforms; len(ps) > 0 {
 		rules = append(rules, rule{name: "platform " + strings.Join(ps, " or "), mend: "add such a node, or use an image for the nodes' platform", fits: func(n spec.Node) bool { return spec.OnPlatform(ps, n.Platform) }})
 	}

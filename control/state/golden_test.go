@@ -3,10 +3,10 @@ package state
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"os/exec"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -214,11 +214,15 @@ func everyKind(c *cluster) {
 		c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}})
 		c.settle()
 	}
+	if c.level >= 10 {
+		c.must(Command{UpdateCluster: &UpdateCluster{Settings: Settings{TaskHistory: new(int64(2))}}})
+		refuse(Command{OpenCluster: &OpenCluster{}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {
 		f := v.Field(i)
-		if f.Type.Kind() != reflect.Pointer || f.Tag.Get("level") > fmt.Sprint(c.level) {
+		if level, _ := strconv.Atoi(f.Tag.Get("level")); f.Type.Kind() != reflect.Pointer || level > c.level {
 			continue
 		}
 		name := jsonName(f)

@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 9
+const Level = 10
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -34,6 +34,8 @@ var Levels = []string{
 	7: "containers of Docker Engine; what is learned of an attached container later: its ID, labels and aliases; attaching on workers, with any interface name; services of attached containers; large clusters",
 	8: "replicas that stay with their volumes; moves of volumes; new versions of secrets and configs; updates that keep tasks if these notice no change; removal of networks while a node is down; all forms of templates that a swarm accepts",
 	9: "rebalancing that evens out nested preferences, also on nodes with limits",
+	10: "containers that keep what Docker's clients posted, and take ports and addresses at their start; volume plugins; " +
+		"the log drivers none, journald and syslog; settings of the cluster; reserved addresses",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -129,6 +130,9 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 		}
 		n.Subnets = []netip.Prefix{sub}
 	}
+	if c.IPv6 && !slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+		n.Subnets = append(n.Subnets, uniqueLocal(n.ID))
+	}
 	if len(n.Gateways) > len(n.Subnets) {
 		return fail(ErrInvalid, fmt.Errorf("%d gateways for %d subnets", len(n.Gateways), len(n.Subnets)))
 	}
@@ -182,8 +186,33 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	return Result{Network: &n}
 }
 
+// uniqueLocal returns a /64 of unique local addresses (RFC 4193) that follows from a network's random ID.
+func uniqueLocal(id string) netip.Prefix {
+	sum := sha256.Sum256([]byte(id))
+	a := [16]byte{0xfd}
+	copy(a[1:8], sum[:])
+	return netip.PrefixFrom(netip.AddrFrom16(a), 64)
+}
+
+// reservedIn returns the addresses of a network's subnet that no task gets, each with its holder.
+func reservedIn(n spec.Network, subnet int) map[netip.Addr]string {
+	out := map[netip.Addr]string{}
+	for _, name := range slices.Sorted(maps.Keys(n.Reserved)) {
+		if a := n.Reserved[name]; n.Subnets[subnet].Contains(a) {
+			out[a] = "the reserved address " + name
+		}
+	}
+	out[n.Gateways[subnet]] = "the gateway"
+	return out
+}
+
 // newNetwork makes the address spaces of n.
 func newNetwork(n spec.Network) (*network, error) {
+	for _, name := range slices.Sorted(maps.Keys(n.Reserved)) {
+		if a := n.Reserved[name]; !slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Contains(a) }) {
+			return nil, fmt.Errorf("reserved address %s=%s must lie in one of the subnets %v", name, a, n.Subnets)
+		}
+	}
 	w := &network{Network: n}
 	in := 0
 	for i, sub := range n.Subnets {
@@ -194,7 +223,7 @@ func newNetwork(n spec.Network) (*network, error) {
 			}
 		}
 		in += len(ranges)
-		sp, err := ipam.NewSpace(sub, ranges, map[netip.Addr]string{n.Gateways[i]: "the gateway"})
+		sp, err := ipam.NewSpace(sub, ranges, reservedIn(n, i))
 		if err != nil {
 			return nil, err
 		}
@@ -300,7 +329,7 @@ func (s *State) removeNetwork(c *RemoveNetwork) Result {
 	delete(s.networks, n.ID)
 	delete(s.netNames, n.Name)
 	delete(s.vnis, n.VNI)
-	s.event("network", "remove", n.ID, n.Name)
+	s.event("network", "remove", n.ID, n.Name, "driver", n.Driver)
 	out := n.Network
 	return Result{Network: &out}
 }

@@ -50,6 +50,7 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 		next.Level, next.Build = in.Level, in.Build
 		next.NanoCPUs, next.Memory, next.EngineLabels = in.NanoCPUs, in.Memory, in.EngineLabels
 		next.Encrypts, next.EncryptsWhy, next.EncryptionKeys = in.Encrypts, in.EncryptsWhy, in.EncryptionKeys
+		next.VolumePlugins = in.VolumePlugins
 		s.renameNode(n, next.Name)
 		s.setNode(n, next)
 		s.returned(n)

@@ -231,7 +231,7 @@ func (p *planner) restart(v *service, last *task) (attempt int, at int64, ok boo
 	if v.Spec.RestartMax > 0 && attempt > v.Spec.RestartMax {
 		return 0, 0, false
 	}
-	delay := restartDelay(v, attempt)
+	delay := v.Spec.RestartWaitAfter(last.Status.State, attempt).Milliseconds()
 	// The end was noted by the clock of a leader, perhaps another one's, that may have
 	// been hours ahead: nobody waits longer than the delay itself.
 	return attempt, min(last.ended+delay, p.now+delay), true

@@ -135,22 +135,36 @@ func (s *State) shoalPort(p spec.Port) string {
 	return ""
 }
 
-// taskPorts returns the ports of a standalone task on n with numbers.
-func (s *State) taskPorts(name string, n *node, ports []spec.Port, nets []spec.NetworkAttachment) ([]spec.Port, error) {
+// checkTaskPorts checks the ports of a standalone task, but not whether they are free.
+func (s *State) checkTaskPorts(name string, ports []spec.Port, nets []spec.NetworkAttachment) error {
 	if len(ports) == 0 {
-		return nil, nil
+		return nil
 	}
 	if err := spec.ValidatePorts(ports); err != nil {
-		return nil, failf(ErrInvalid, "task %s: %w", name, err)
+		return failf(ErrInvalid, "task %s: %w", name, err)
 	}
 	if level, what := spec.PortsNeedLevel(ports); level > s.rules {
-		return nil, failf(ErrLevel, "task %s: %s needs all managers at feature level %d", name, what, level)
+		return failf(ErrLevel, "task %s: %s needs all managers at feature level %d", name, what, level)
 	}
 	if !slices.ContainsFunc(nets, func(a spec.NetworkAttachment) bool {
 		w := s.networks[a.Network]
 		return w.Wired() && !w.Internal
 	}) {
-		return nil, failf(ErrInvalid, "task %s: published ports need a network that isn't internal: add one with --network", name)
+		return failf(ErrInvalid, "task %s: published ports need a network that isn't internal: add one with --network", name)
+	}
+	for _, p := range ports {
+		if p.Mode != spec.PortHost {
+			return failf(ErrInvalid, "task %s: port %d: mode %s is for services: a task publishes on its own node (mode host)",
+				name, p.Published, p.Mode)
+		}
+	}
+	return nil
+}
+
+// taskPorts returns the ports of a standalone task on n with numbers.
+func (s *State) taskPorts(name string, n *node, ports []spec.Port, nets []spec.NetworkAttachment) ([]spec.Port, error) {
+	if err := s.checkTaskPorts(name, ports, nets); err != nil || len(ports) == 0 {
+		return nil, err
 	}
 	out := slices.Clone(ports)
 	free := func(p spec.Port) string {
@@ -163,9 +177,6 @@ func (s *State) taskPorts(name string, n *node, ports []spec.Port, nets []spec.N
 		return ""
 	}
 	for i, p := range out {
-		if p.Mode != spec.PortHost {
-			return nil, failf(ErrInvalid, "task %s: port %d: mode %s is for services: a task publishes on its own node (mode host)", name, p.Published, p.Mode)
-		}
 		if p.Published != 0 {
 			if owner := free(p); owner != "" {
 				return nil, failf(ErrInUse, "task %s: port %d/%s of node %s is %s: choose another", name, p.Published, p.Protocol, n.Name, owner)

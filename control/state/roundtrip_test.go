@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/json"
+	"net/netip"
 	"reflect"
 	"testing"
 
@@ -91,6 +92,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	net.Subnets, net.IPRanges = net.Subnets[:1], nil
 	net.Gateways = net.Gateways[:1]
 	net.Gateways[0] = net.Subnets[0].Addr().Next()
+	net.Reserved = map[string]netip.Addr{"router": net.Gateways[0].Next()}
 	w, err := newNetwork(net)
 	if err != nil {
 		t.Fatal(err)

@@ -9,10 +9,6 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// history is how many ended tasks of a slot are remembered besides the newest:
-// Docker's default task history limit.
-const history = 5
-
 func (s *State) createService(c *CreateService) Result {
 	if err := s.checkID("service", c.ID); err != nil {
 		return Result{Err: err}
@@ -263,6 +259,9 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
+	if s.rules >= spec.LevelContainers {
+		v.Updated = max(v.Updated, now)
+	}
 	v.failsOver = v.failsOver && sp.OnMissingVolume == ""
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
@@ -370,7 +369,7 @@ func (s *State) trim(v *service, slot int) {
 			old = append(old, t)
 		}
 	}
-	for len(old) > history {
+	for keep := s.settings.History(); keep >= 0 && int64(len(old)) > max(keep, 1); {
 		s.forget(old[0])
 		old = old[1:]
 	}

@@ -38,6 +38,7 @@ type snapshot struct {
 	Blobs      []spec.Blob       `json:"blobs,omitempty" level:"2"`
 	Volumes    []volumeSnapshot  `json:"volumes,omitempty" level:"8"`
 	Moves      []spec.VolumeMove `json:"volume_moves,omitempty" level:"8"`
+	Settings   Settings          `json:"settings,omitzero" level:"10"`
 }
 
 type networkSnapshot struct {
@@ -61,6 +62,7 @@ type taskSnapshot struct {
 	Ended   int64          `json:"ended,omitempty"`
 	Was     spec.TaskState `json:"was"`
 	Volumes taskVolumes    `json:"volumes,omitzero" level:"8"`
+	Asked   []spec.Port    `json:"asked,omitempty" level:"10"`
 }
 
 // Snapshot returns the whole state. States that the same log led to give the
@@ -74,7 +76,7 @@ func (s *State) Snapshot() ([]byte, error) {
 // large buffer, and a garbage collection that waits for it stops Raft's heartbeats.
 func (s *State) SnapshotParts() ([][]byte, error) {
 	out := snapshot{Version: snapshotVersion, Index: s.index, Cluster: s.cluster, Default: s.defaultNet, LastSubnet: s.lastSubnet,
-		LastVNI: s.lastVNI, LastNumber: s.lastNumber, Seq: s.seq, Trust: s.trust, Level: s.level}
+		LastVNI: s.lastVNI, LastNumber: s.lastNumber, Seq: s.seq, Trust: s.trust, Level: s.level, Settings: s.settings}
 	for _, id := range slices.Sorted(maps.Keys(s.networks)) {
 		n := s.networks[id]
 		ns := networkSnapshot{Network: n.Network}
@@ -103,7 +105,9 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	}
 	if err == nil {
 		tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
-		parts, err = fillList(parts, "tasks", tasks, func(t *task) any { return &taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was, t.volumes} })
+		parts, err = fillList(parts, "tasks", tasks, func(t *task) any {
+			return &taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked}
+		})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("snapshot of the cluster's state: %w", err)
@@ -169,7 +173,7 @@ func restore(b []byte) (*State, error) {
 	if err := in.Trust.check(); err != nil {
 		return nil, err
 	}
-	s.trust = in.Trust
+	s.trust, s.settings = in.Trust, in.Settings
 	for _, ns := range in.Networks {
 		n := ns.Network
 		if err := n.Validate(); err != nil {
@@ -252,6 +256,7 @@ func restore(b []byte) (*State, error) {
 	}
 	for _, ts := range in.Tasks {
 		t := &task{Task: ts.Task, seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended, was: ts.Was, volumes: ts.Volumes}
+		t.asked = ts.Asked
 		if s.tasks[t.ID] != nil || t.seq > s.seq {
 			return nil, fmt.Errorf("task %s is duplicated, or its number %d is beyond the last one", t.Name, t.seq)
 		}

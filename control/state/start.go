@@ -82,7 +82,7 @@ func (s *State) startTask(c *StartTask) Result {
 // nothing if it fails.
 func (s *State) regain(t *task, n *node) error {
 	if t.holds() { // but for its ports, which an ended task leaves to others
-		ports, err := s.taskPorts(t.Name, n, t.Ports, t.wants())
+		ports, err := s.portsAgain(t, n, t.wants())
 		if err == nil {
 			t.Ports = ports
 		}
@@ -102,7 +102,7 @@ func (s *State) regain(t *task, n *node) error {
 	if err := s.onNode(t.Name, n, nets); err != nil {
 		return err
 	}
-	ports, err := s.taskPorts(t.Name, n, t.Ports, nets)
+	ports, err := s.portsAgain(t, n, nets)
 	if err != nil {
 		return err
 	}
@@ -196,6 +196,15 @@ func (s *State) updateTask(c *UpdateTask) Result {
 	}
 	if c.Restart != nil {
 		next.Restart = *c.Restart
+	}
+	if c.Unlink != "" {
+		next.Links = slices.DeleteFunc(next.Links, func(l string) bool {
+			_, alias := spec.ParseLink(l)
+			return alias == c.Unlink
+		})
+		if len(next.Links) == len(t.Spec.Links) {
+			return Result{Err: &NotFoundError{"link of task " + t.Name, c.Unlink}}
+		}
 	}
 	if err := next.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "task %s: %w", t.Name, err)}

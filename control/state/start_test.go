@@ -211,7 +211,7 @@ func TestCreateLater(t *testing.T) {
 	if x == nil || x.Status.Message != spec.NeverStarted || x.holds() || x.Desired != spec.DesiredShutdown {
 		t.Fatalf("%+v", x)
 	}
-	y := c.own("c2", n.id, x.Attachments[0].Addrs[0]) // which nobody has
+	y := c.own("c2", n.id)
 	c.must(Command{StartTask: &StartTask{Ref: "c1", Run: 1, Now: c.now}})
 	c.settle()
 	if x.Status.State != spec.TaskRunning || !x.holds() || x.Attachments[0].Addrs[0] == y.Attachments[0].Addrs[0] {

@@ -17,6 +17,7 @@ type State struct {
 	level      int    // the cluster's, see Level
 	index      uint64 // of the last command
 	cluster    *Cluster
+	settings   Settings
 	trust      *Trust
 	defaultNet string // ID
 	networks   map[string]*network
@@ -97,6 +98,7 @@ type task struct {
 	was     spec.TaskState // before it was lost; 0: never, or its node has said since that it lives
 	heard   uint64         // index at which its node's word was the newer one of its runs; not in a snapshot, after which all is told anew
 	volumes taskVolumes
+	asked   []spec.Port // Ports as they were asked for, if some have no number
 }
 
 type node struct {
@@ -548,6 +550,10 @@ func (s *State) dispatch(c Command) Result {
 		return s.reportVolumes(c.ReportVolumes)
 	case c.MoveVolume != nil:
 		return s.moveVolume(c.MoveVolume)
+	case c.UpdateCluster != nil:
+		return s.updateCluster(c.UpdateCluster)
+	case c.OpenCluster != nil:
+		return s.openCluster(c.OpenCluster)
 	case c.RaiseLevel != nil:
 		return s.raiseLevel(c.RaiseLevel)
 	default:

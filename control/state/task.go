@@ -187,18 +187,34 @@ func (s *State) createTask(c *CreateTask) Result {
 	if err := s.onNode(c.Name, n, nets); err != nil {
 		return Result{Err: err}
 	}
-	ports, err := s.taskPorts(c.Name, n, c.Ports, nets)
+	if len(c.Docker) > spec.MaxDocker {
+		return Result{Err: failf(ErrInvalid, "task %s: its configuration has more than %d bytes", c.Name, spec.MaxDocker)}
+	}
+	takesLater := c.Later && s.rules >= spec.LevelContainers
+	ports, assign := slices.Clone(c.Ports), s.assignLater
+	if takesLater {
+		err = s.checkTaskPorts(c.Name, c.Ports, nets)
+	} else {
+		ports, err = s.taskPorts(c.Name, n, c.Ports, nets)
+		assign = s.assign
+	}
 	if err != nil {
 		return Result{Err: err}
 	}
 	t := &task{seq: s.seq + 1, Task: spec.Task{ID: c.ID, Ports: ports, Name: c.Name, Spec: ts, Desired: spec.DesiredRunning,
-		Status: spec.TaskStatus{State: spec.TaskAssigned, At: c.Created}, Version: s.index, Created: c.Created}}
-	if err := s.assign(t, n, nets); err != nil {
+		Status: spec.TaskStatus{State: spec.TaskAssigned, At: c.Created}, Version: s.index, Created: c.Created,
+		Docker: c.Docker}}
+	if s.rules >= spec.LevelContainers && slices.ContainsFunc(c.Ports, func(p spec.Port) bool { return p.Published == 0 }) {
+		t.asked = slices.Clone(c.Ports)
+	}
+	if err := assign(t, n, nets); err != nil {
 		return Result{Err: fmt.Errorf("task %s: %w", c.Name, err)}
 	}
 	if c.Later { // as one that has run and holds nothing: StartTask gives it all of it
 		for _, a := range t.Attachments {
-			s.release(a.Network, a.Addrs, t.holder())
+			if !takesLater {
+				s.release(a.Network, a.Addrs, t.holder())
+			}
 		}
 		t.Desired, t.ended = spec.DesiredShutdown, c.Created
 		t.Status = spec.TaskStatus{State: spec.TaskShutdown, Message: spec.NeverStarted, At: c.Created, Released: true}
@@ -357,8 +373,8 @@ func (s *State) free(t *task) {
 	s.releaseVolumes(t)
 	v := s.services[t.Service]
 	// One that failed before it was known to run is left for who made it to see
-	// why, and to remove.
-	autoRemove := v == nil && t.Spec.AutoRemove && (t.started != 0 || t.Status.State != spec.TaskFailed)
+	// why, and to remove. For a container of Docker's API its node waits instead.
+	autoRemove := v == nil && t.Spec.AutoRemove && (t.started != 0 || t.Status.State != spec.TaskFailed || t.Docker != "")
 	if t.Desired == spec.DesiredRemove || autoRemove {
 		s.forget(t)
 	} else if v != nil {

@@ -35,7 +35,10 @@ func sameJSON[T any](a, b T) bool {
 // It is a rule of the log: a change to it needs a new feature level.
 func noticeable(t spec.TaskSpec) spec.TaskSpec {
 	t = t.Clone()
-	t.RegistryAuth, t.Pull, t.Log.Driver = "", "", ""
+	t.RegistryAuth, t.Pull = "", ""
+	if t.Log.OnlyFiles() {
+		t.Log.Driver = ""
+	}
 	t.Image = shortImage(t.Image)
 	t.Command = append([]string{}, t.Command...)
 	t.StopGrace = t.Grace()

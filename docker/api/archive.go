@@ -16,8 +16,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -34,12 +32,16 @@ func (s *Server) archive(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	switch {
-	case client.Ended(t) && docker.ContainerState(t) == "created":
-		return status(http.StatusConflict, "container %s has no files before its first start: start it first", t.Name)
 	case r.Method == http.MethodPut:
-		return s.extract(w, r, t, p)
+		if err = s.extract(w, r, t.Task, p); err == nil {
+			s.record(r.Context(), t, "extract-to-dir")
+		}
+		return err
 	case r.Method == http.MethodGet, r.Method == http.MethodHead:
-		return s.pack(w, r, t, p)
+		if err = s.pack(w, r, t.Task, p); err == nil && r.Method == http.MethodGet {
+			s.record(r.Context(), t, "archive-path")
+		}
+		return err
 	}
 	return status(http.StatusMethodNotAllowed, "method %s is not allowed: use HEAD, GET or PUT", r.Method)
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strconv"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
@@ -108,6 +109,9 @@ func (s *Server) blobUpdate(k blobKind) handler {
 		list, err := s.blobs(r.Context(), k, r.PathValue("ref"))
 		if err != nil {
 			return err
+		}
+		if v := r.FormValue("version"); v != "" && v != "0" && v != strconv.FormatUint(list[0].GetVersion(), 10) {
+			return status(http.StatusInternalServerError, outOfSequence)
 		}
 		if in.Name != "" && in.Name != list[0].Name {
 			return status(http.StatusBadRequest, "only updates to Labels are allowed")

@@ -30,16 +30,16 @@ import (
 // digest is that of every image in the registry.
 var digest = "sha256:" + strings.Repeat("ab", 32)
 
-// registry has the images whose names start with box.
-type registry struct{ uncalled }
+// boxRegistry has the images whose names start with box.
+type boxRegistry struct{ uncalled }
 
 // uncalled stands for the methods that the tests don't reach.
 type uncalled = runtime.Images
 
-func (registry) Health(context.Context) (string, error)          { return "test", nil }
-func (registry) Images(context.Context) ([]runtime.Image, error) { return nil, nil }
+func (boxRegistry) Health(context.Context) (string, error)          { return "test", nil }
+func (boxRegistry) Images(context.Context) ([]runtime.Image, error) { return nil, nil }
 
-func (registry) Resolve(_ context.Context, image, _ string) (string, error) {
+func (boxRegistry) Resolve(_ context.Context, image, _ string) (string, error) {
 	if !strings.HasPrefix(familiar(image), "box") {
 		return "", runtime.ErrNoImage
 	}
@@ -102,7 +102,7 @@ func newNode(t *testing.T, name string) *testNode {
 	dir, err := os.MkdirTemp("", "api") // t.TempDir can be too long for a socket
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	cfg := fleet.Config{Dir: dir, Log: log, Images: registry{}, ControlPort: freePort(t), GossipPort: freePort(t)}
+	cfg := fleet.Config{Dir: dir, Log: log, Images: boxRegistry{}, ControlPort: freePort(t), GossipPort: freePort(t)}
 	agent, err := fleet.New(name, loopback, cfg)
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -1,13 +1,11 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"time"
 
 	"connectrpc.com/connect"
 	image "github.com/moby/docker-image-spec/specs-go/v1"
@@ -17,8 +15,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/msgio"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 func (s *Server) containerPause(w http.ResponseWriter, r *http.Request) error {
@@ -34,8 +32,8 @@ func (s *Server) pause(w http.ResponseWriter, r *http.Request, freeze bool) erro
 	switch {
 	case err != nil:
 		return err
-	case client.Ended(t) || docker.ContainerState(t) == "created":
-		return status(http.StatusConflict, "Container %s is not running", t.Id)
+	case !t.Runs():
+		return notRunning(t)
 	}
 	if _, err := s.c.Node.Pause(r.Context(), client.ForNode(&shoalv1.PauseRequest{Task: t.Id, Resume: !freeze}, t.Node)); err != nil {
 		if connect.CodeOf(err) == connect.CodeAlreadyExists {
@@ -43,29 +41,9 @@ func (s *Server) pause(w http.ResponseWriter, r *http.Request, freeze bool) erro
 		}
 		return err
 	}
-	s.shows(r.Context(), t.Id, func(t *shoalv1.Task) bool { return t.GetStatus().GetPaused() == freeze })
-	w.WriteHeader(http.StatusNoContent)
-	return nil
-}
-
-// showTime is how long the managers are waited for to say what a node has done already.
-const showTime = 10 * time.Second
-
-// shows waits until the managers tell what a command has changed, for the next one to see it.
-func (s *Server) shows(ctx context.Context, id string, is func(*shoalv1.Task) bool) {
-	ctx, cancel := context.WithTimeout(ctx, showTime)
-	defer cancel()
-	watch := s.c.Watch(&shoalv1.WatchRequest{Tasks: []string{id}})
-	defer watch.Close()
-	for {
-		now, err := watch.Next(ctx)
-		if client.IsRetryable(err) && sleep.For(ctx, 200*time.Millisecond) {
-			continue
-		}
-		if err != nil || len(now.GetTasks()) == 0 || is(now.GetTasks()[0]) {
-			return
-		}
-	}
+	return noContent(w, s.shows(r.Context(), t, func(now containers.Container) bool {
+		return (now.Status() == container.StatePaused) == freeze || !now.Runs()
+	}))
 }
 
 // containerUpdate changes limits on the container's node first: its kernel may refuse them.
@@ -82,7 +60,7 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 	if t.Service != "" {
 		return status(http.StatusBadRequest, "container %s belongs to a service, which has its limits: use 'docker service update'", t.Name)
 	}
-	had, err := api.ToTask(t)
+	had, err := api.ToTask(t.Task)
 	if err != nil {
 		return err
 	}
@@ -91,7 +69,7 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 		return badInput(err)
 	}
 	limit := func(l *shoalv1.Resources) error {
-		if limits == had.Spec.Resources || client.Ended(t) || docker.ContainerState(t) == "created" {
+		if limits == had.Spec.Resources || !t.Runs() {
 			return nil
 		}
 		_, err := s.c.Node.Limit(ctx, client.ForNode(&shoalv1.LimitRequest{Task: t.Id, Resources: l}, t.Node))
@@ -107,19 +85,16 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err := s.c.UpdateTask(ctx, &shoalv1.UpdateTaskRequest{Ref: t.Id, Resources: all, Restart: &restart}); err != nil {
 		return errors.Join(err, limit(t.GetSpec().GetResources()))
 	}
+	if err := s.shows(ctx, t, func(now containers.Container) bool {
+		return api.ToResources(now.GetSpec().GetResources()) == limits && now.GetSpec().GetRestart() == restart
+	}); err != nil {
+		return err
+	}
+	s.record(ctx, t, "update")
 	if warnings == nil {
 		warnings = []string{}
 	}
 	return ok(w, container.UpdateResponse{Warnings: warnings})
-}
-
-// withFiles is a container that has files of its own.
-func (s *Server) withFiles(ctx context.Context, ref string) (*shoalv1.Task, error) {
-	t, err := s.container(ctx, ref)
-	if err == nil && docker.ContainerState(t) == "created" {
-		err = status(http.StatusConflict, "container %s has no files before its first start: start it first", t.Name)
-	}
-	return t, err
 }
 
 func (s *Server) containerChanges(w http.ResponseWriter, r *http.Request) error {
@@ -128,9 +103,6 @@ func (s *Server) containerChanges(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	out := []container.FilesystemChange{}
-	if docker.ContainerState(t) == "created" {
-		return ok(w, out)
-	}
 	stream, err := s.c.Node.Changes(r.Context(), client.ForNode(&shoalv1.ChangesRequest{Task: t.Id}, t.Node))
 	if err != nil {
 		return s.c.Explain(err)
@@ -148,7 +120,7 @@ func (s *Server) containerChanges(w http.ResponseWriter, r *http.Request) error 
 }
 
 func (s *Server) containerExport(w http.ResponseWriter, r *http.Request) error {
-	t, err := s.withFiles(r.Context(), r.PathValue("ref"))
+	t, err := s.container(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
@@ -157,6 +129,7 @@ func (s *Server) containerExport(w http.ResponseWriter, r *http.Request) error {
 		return s.c.Explain(err)
 	}
 	defer stream.Close()
+	defer s.record(r.Context(), t, "export")
 	return sendArchive(s, w, stream)
 }
 
@@ -193,7 +166,7 @@ func (s *Server) commit(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	ctx := r.Context()
-	t, err := s.withFiles(ctx, r.FormValue("container"))
+	t, err := s.container(ctx, r.FormValue("container"))
 	if err != nil {
 		return err
 	}
@@ -206,7 +179,7 @@ func (s *Server) commit(w http.ResponseWriter, r *http.Request) error {
 	if tag := r.FormValue("tag"); tag != "" && name != "" {
 		name += ":" + tag
 	}
-	had, err := api.ToTask(t)
+	had, err := api.ToTask(t.Task)
 	if err != nil {
 		return err
 	}
@@ -229,5 +202,6 @@ func (s *Server) commit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.record(ctx, t, "commit", "comment", r.FormValue("comment"), "imageID", resp.Msg.GetDigest(), "imageRef", name)
 	return answer(w, http.StatusCreated, container.CommitResponse{ID: resp.Msg.Digest})
 }

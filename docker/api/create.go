@@ -5,93 +5,232 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/runtime/cgroup"
 	"github.com/shoalnet/shoal/spec"
 )
 
+// createRequest has a field that Docker's API had up to version 1.43.
+type createRequest struct {
+	container.CreateRequest
+	MacAddress network.HardwareAddr
+}
+
 // containerCreate makes a task on this node, which 'docker start' starts.
 func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
-	var in container.CreateRequest
+	var in createRequest
 	if err := decode(r, &in); err != nil {
 		return err
 	}
 	if in.Config == nil {
 		return status(http.StatusBadRequest, "config cannot be empty in order to create a container")
 	}
-	var err error
-	if in.Image, err = s.imageNamed(r.Context(), in.Image); err != nil {
-		return err
-	}
-	if err := spec.ValidateImage(in.Image); err != nil {
-		return status(http.StatusBadRequest, "invalid reference format: %v", err)
-	}
-	image, err := s.imageConfig(r.Context(), in.Image)
+	ctx := r.Context()
+	posted, req, warnings, err := s.toCreate(ctx, in, strings.TrimPrefix(r.FormValue("name"), "/"))
 	if err != nil {
 		return err
 	}
-	shares := in.HostConfig != nil && strings.HasPrefix(string(in.HostConfig.NetworkMode), spec.SharedNetwork)
-	merged := docker.WithImage(*in.Config, image)
-	if shares { // its ports are the other's
-		merged.ExposedPorts = in.ExposedPorts
+	if want := r.FormValue("platform"); want != "" && want != "linux" && !strings.HasPrefix(want, "linux/"+runtime.GOARCH) {
+		warnings = append(warnings, fmt.Sprintf("platform %s is ignored: this node runs linux/%s", want, runtime.GOARCH))
 	}
-	in.Config = &merged
-	run, warnings, err := docker.ToRun(in)
-	if err != nil {
-		return badInput(err)
-	}
-	m, err := s.info(r.Context())
+	m, err := s.info(ctx)
 	if err != nil {
 		return err
 	}
-	req := &shoalv1.CreateTaskRequest{Name: strings.TrimPrefix(r.FormValue("name"), "/"), Node: m.Node.GetId(), Later: true}
+	if m.GetClusterLevel() >= spec.LevelContainers {
+		var whole bool
+		if req.Docker, whole = posted.Encode(); !whole {
+			warnings = append(warnings, "the configuration is too long to keep: inspect will show it in other words")
+		}
+	}
+	t, err := s.c.CreateTask(ctx, req)
+	if err != nil {
+		return s.nameTaken(ctx, err, req.GetName())
+	}
+	if err := s.arrived(ctx, t); err != nil {
+		return err
+	}
+	return answer(w, http.StatusCreated, container.CreateResponse{ID: t.GetId(), Warnings: append([]string{}, warnings...)})
+}
+
+// arrived waits until this node has a new container, and has made its files and volumes.
+func (s *Server) arrived(ctx context.Context, t *shoalv1.Task) error {
+	for end, pause := time.Now().Add(showTime), firstLook; ; pause = min(2*pause, lookEvery) {
+		own, err := s.local(ctx, "", t.GetId())
+		c, there := containers.Exactly(own, t.GetId())
+		switch {
+		case err != nil:
+			return err
+		case there && (c.Life.GetSettled() || c.GetRun() > 0 || c.Status() == container.StateRemoving):
+			return nil
+		case there: // it may take long to fill a volume
+			end = time.Now().Add(askTime)
+		case time.Now().After(end):
+			return status(http.StatusServiceUnavailable, "container %s: %v", t.GetName(), client.ErrUnconfirmed)
+		}
+		if !sleep.For(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// toCreate returns what a container keeps of a request, and the task to ask the managers for.
+func (s *Server) toCreate(
+	ctx context.Context, in createRequest, name string,
+) (posted containers.Posted, req *shoalv1.CreateTaskRequest, warnings []string, err error) {
+	imageName, err := s.imageNamed(ctx, in.Image)
+	if err != nil {
+		return posted, nil, nil, err
+	}
+	if err := spec.ValidateImage(imageName); err != nil {
+		return posted, nil, nil, status(http.StatusBadRequest, "invalid reference format: %v", err)
+	}
+	image, id, err := s.imageConfig(ctx, imageName)
+	if err != nil {
+		return posted, nil, nil, err
+	}
+	h := cmp.Or(in.HostConfig, &container.HostConfig{})
+	config := docker.WithImage(*in.Config, image)
+	if len(config.Entrypoint)+len(config.Cmd) == 0 {
+		return posted, nil, nil, status(http.StatusBadRequest, "no command specified: the image has none")
+	}
+	if h.NetworkMode.IsContainer() { // its ports are the other's
+		config.ExposedPorts = in.ExposedPorts
+	}
+	if host, _ := os.Hostname(); h.NetworkMode.IsHost() && !h.UTSMode.IsHost() && spec.ValidateHostname(host) == nil {
+		config.Hostname = cmp.Or(config.Hostname, host)
+	}
+	posted = containers.Posted{
+		Config: containers.WithRestOfImage(config, image), HostConfig: h, Endpoints: endpointsOf(in, h), ImageID: id,
+	}
+	config.Image = imageName
+	asked, own := *h, ownCgroupns()
+	if h.CgroupnsMode = cmp.Or(h.CgroupnsMode, own); asked.CgroupnsMode == own {
+		asked.CgroupnsMode = "" // it needs no warning
+	}
+	run, warnings, err := docker.ToRun(container.CreateRequest{
+		Config: &config, HostConfig: &asked, NetworkingConfig: &network.NetworkingConfig{EndpointsConfig: posted.Endpoints},
+	})
+	if err != nil {
+		return posted, nil, nil, badInput(err)
+	}
+	req, err = s.toTask(ctx, run, h, name)
+	return posted, req, warnings, err
+}
+
+// ownCgroupns returns the control group namespace that containers have on this node.
+func ownCgroupns() container.CgroupnsMode {
+	if cgroup.Mounted() == 2 {
+		return container.CgroupnsModePrivate
+	}
+	return container.CgroupnsModeHost
+}
+
+// endpointsOf returns the settings of a container's networks, without those that Docker ignores.
+func endpointsOf(in createRequest, h *container.HostConfig) map[string]*network.EndpointSettings {
+	out := map[string]*network.EndpointSettings{}
+	if mode := h.NetworkMode; mode.IsHost() || mode.IsNone() || mode.IsContainer() {
+		return out
+	}
+	if in.NetworkingConfig != nil {
+		maps.Copy(out, in.NetworkingConfig.EndpointsConfig)
+	}
+	first := cmp.Or(string(h.NetworkMode), "default")
+	if first == "default" && out[first] == nil {
+		first = containers.Bridge
+	}
+	if len(in.MacAddress) > 0 && (len(out) == 0 || out[first] != nil) {
+		out[first] = cmp.Or(out[first], &network.EndpointSettings{})
+		out[first].MacAddress = in.MacAddress
+	}
+	return out
+}
+
+// toTask returns the request for a container of this node.
+func (s *Server) toTask(
+	ctx context.Context, run docker.Run, h *container.HostConfig, name string,
+) (*shoalv1.CreateTaskRequest, error) {
+	m, err := s.ownCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if run.ShareWith != "" {
-		err = s.share(r.Context(), &run)
+		err = s.share(ctx, &run)
 	} else if run.PublishAll {
 		err = publishExposed(&run)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	req.Spec, req.Networks, req.Ports = api.TaskSpec(run.Task), api.NetworkAttachments(run.Networks), api.Ports(run.Ports)
-	if err := s.c.VolumesFrom(r.Context(), req, run.VolumesFrom); err != nil {
-		return badInput(err)
-	}
-	if len(run.Task.Links) > 0 {
-		if req.Name == "" {
-			req.Name = "task-" + spec.NewID()[:6]
-		}
-		if err := s.c.Link(r.Context(), req.Spec, req.Name, req.Networks); err != nil {
-			return err
+	// Only links on the default network set variables, and need their target to exist.
+	var legacy, others []string
+	for i, l := range run.Task.Links {
+		if i < len(h.Links) && (len(run.Networks) == 0 || run.Networks[0].Network == spec.DefaultNetwork) {
+			legacy = append(legacy, containers.Link(l))
+		} else {
+			others = append(others, containers.Link(l))
 		}
 	}
-	t, err := s.c.CreateTask(r.Context(), req)
-	if connect.CodeOf(err) == connect.CodeAlreadyExists {
-		if o, oerr := s.c.RunningTask(r.Context(), req.Name); oerr == nil && o.Name == req.Name {
-			return nameTaken(o)
+	// The volumes of other containers go before anonymous ones.
+	var anonymous []spec.Mount
+	run.Task.Links, run.Task.Mounts = legacy, slices.DeleteFunc(run.Task.Mounts, func(m spec.Mount) bool {
+		is := m.Type == spec.MountVolume && m.Source == "" && len(run.VolumesFrom) > 0
+		if is {
+			anonymous = append(anonymous, m)
+		}
+		return is
+	})
+	req := &shoalv1.CreateTaskRequest{
+		Name: name, Node: m.GetNode().GetId(), Later: true, Spec: api.TaskSpec(run.Task),
+		Networks: api.NetworkAttachments(run.Networks), Ports: api.Ports(run.Ports),
+	}
+	if err := s.c.VolumesFrom(ctx, req, run.VolumesFrom); err != nil {
+		return nil, badInput(err)
+	}
+	own := req.GetSpec().GetContainer()
+	for _, m := range api.Container(spec.Container{Image: own.GetImage(), Mounts: anonymous}).GetMounts() {
+		if !slices.ContainsFunc(own.GetMounts(), func(o *shoalv1.Mount) bool { return o.GetTarget() == m.GetTarget() }) {
+			own.Mounts = append(own.Mounts, m)
 		}
 	}
-	if err != nil {
-		return err
+	if len(legacy) > 0 {
+		req.Name = cmp.Or(name, "task-"+spec.NewID()[:6])
+		if err := s.c.Link(ctx, req.GetSpec(), req.GetName(), req.GetNetworks()); err != nil {
+			return nil, badInput(err)
+		}
 	}
-	if warnings == nil {
-		warnings = []string{}
-	}
-	return answer(w, http.StatusCreated, container.CreateResponse{ID: t.Id, Warnings: warnings})
+	req.Spec.Links = append(req.Spec.Links, others...)
+	return req, nil
 }
 
-// nameTaken has Docker's words for a name that another container has.
-func nameTaken(t *shoalv1.Task) error {
-	return status(http.StatusConflict, "Conflict. The container name %q is already in use by container %q. You have to remove (or rename) that container to be able to reuse that name.", "/"+t.Name, t.Id)
+// nameTaken gives the error about a name that another container has Docker's words.
+func (s *Server) nameTaken(ctx context.Context, err error, name string) error {
+	if connect.CodeOf(err) != connect.CodeAlreadyExists {
+		return err
+	}
+	other, findErr := s.container(ctx, name)
+	if findErr != nil || other.GetName() != name {
+		return err
+	}
+	return status(http.StatusConflict, "Conflict. The container name %q is already in use by container %q. You have to "+
+		"remove (or rename) that container to be able to reuse that name.", "/"+name, other.GetId())
 }
 
 // badInput is an error of what a client asks for.
@@ -102,21 +241,21 @@ func badInput(err error) error {
 	return err
 }
 
-// imageConfig is what an image of this node says of its containers. If it isn't here, the
-// error has the words after which clients pull it and ask again.
-func (s *Server) imageConfig(ctx context.Context, name string) (container.Config, error) {
+// imageConfig is what an image of this node says of its containers, and its ID. If it isn't here,
+// the error has the words after which clients pull it and ask again.
+func (s *Server) imageConfig(ctx context.Context, name string) (container.Config, string, error) {
 	resp, err := s.c.Node.ImageInspect(ctx, connect.NewRequest(&shoalv1.ImageInspectRequest{Image: name}))
 	if err != nil {
 		if last := name[strings.LastIndexByte(name, '/')+1:]; !strings.ContainsAny(last, ":@") {
 			name += ":latest"
 		}
-		return container.Config{}, absent(err, "No such image: %s", name)
+		return container.Config{}, "", absent(err, "No such image: %s", name)
 	}
 	var image struct{ Config container.Config }
 	if err := json.Unmarshal(resp.Msg.Config, &image); err != nil {
-		return container.Config{}, fmt.Errorf("configuration of image %s: %w", name, err)
+		return container.Config{}, "", fmt.Errorf("configuration of image %s: %w", name, err)
 	}
-	return image.Config, nil
+	return image.Config, resp.Msg.GetImage().GetDigest(), nil
 }
 
 // publishExposed publishes what an image and its user expose, but for what is published

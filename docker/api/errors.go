@@ -98,3 +98,12 @@ func taken(err error, kind, name string) error {
 	}
 	return status(http.StatusConflict, "rpc error: code = AlreadyExists desc = %s%s %s already exists", why, kind, name)
 }
+
+// isStatus reports whether err is an error with an HTTP status.
+func isStatus(err error, code int) bool {
+	if err == nil {
+		return false
+	}
+	has, _ := statusOf(err)
+	return has == code
+}

@@ -1,12 +1,10 @@
 package api
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -14,10 +12,11 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/term"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -36,9 +35,12 @@ type execs struct {
 // session is a connection to a program: a command in a container, or its own program.
 type session struct {
 	id    string
-	task  *shoalv1.Task
+	task  containers.Container
 	start *shoalv1.ExecRequest_Start
 	made  time.Time
+
+	stdout, stderr bool // the client wants these streams
+	detachKeys     []byte
 
 	mu      sync.Mutex // held over what is sent, which goes one by one
 	send    func(*shoalv1.ExecRequest) error
@@ -108,9 +110,9 @@ func (s *Server) execCreate(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case err != nil:
 		return err
-	case docker.ContainerState(t) == "paused":
+	case t.Status() == container.StatePaused:
 		return status(http.StatusConflict, "Container %s is paused, unpause the container before exec", t.Id)
-	case docker.ContainerState(t) != "running":
+	case !t.Runs():
 		return status(http.StatusConflict, "container %s is not running", t.Id)
 	case len(in.Cmd) == 0:
 		return status(http.StatusBadRequest, "No exec command specified")
@@ -122,14 +124,22 @@ func (s *Server) execCreate(w http.ResponseWriter, r *http.Request) error {
 	if c := in.ConsoleSize; c != nil {
 		x.start.Rows, x.start.Cols = int32(min(c[0], 1<<15)), int32(min(c[1], 1<<15))
 	}
+	x.stdout, x.stderr = in.AttachStdout, in.AttachStderr
+	if x.detachKeys, err = detachKeys(in.DetachKeys); err != nil {
+		return err
+	}
 	if err := s.execs.put(x); err != nil {
 		return err
 	}
+	s.record(r.Context(), t, "exec_create: "+x.commandLine(), "execID", x.id)
 	return answer(w, http.StatusCreated, container.ExecCreateResponse{ID: x.id})
 }
 
 func (s *Server) execStart(w http.ResponseWriter, r *http.Request) error {
-	var in container.ExecStartRequest
+	var in struct {
+		container.ExecStartRequest
+		Tty *bool // whether the output is to come without frames
+	}
 	if r.ContentLength != 0 {
 		if err := decode(r, &in); err != nil {
 			return err
@@ -149,8 +159,10 @@ func (s *Server) execStart(w http.ResponseWriter, r *http.Request) error {
 	if c := in.ConsoleSize; c != nil {
 		x.start.Rows, x.start.Cols = int32(min(c[0], 1<<15)), int32(min(c[1], 1<<15))
 	}
+	ctx := serving(r)
+	s.record(ctx, x.task, "exec_start: "+x.commandLine(), "execID", x.id)
 	if !in.Detach {
-		return s.talk(w, r, x)
+		return s.talk(w, r, x, *cmp.Or(in.Tty, &x.start.Tty), nil)
 	}
 	x.start.Detach, x.start.Stdin, x.start.Tty = true, false, false
 	if err := s.converse(r.Context(), x, nil, io.Discard, io.Discard); err != nil {
@@ -160,59 +172,10 @@ func (s *Server) execStart(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// attach connects a client with a container's own program.
-func (s *Server) attach(w http.ResponseWriter, r *http.Request) error {
-	t, err := s.container(r.Context(), r.PathValue("ref"))
-	if err != nil {
-		return err
-	}
-	run := t.Run
-	if client.Ended(t) {
-		if t.Service != "" {
-			return status(http.StatusConflict, "container %s is not running", t.Id)
-		}
-		run++ // 'docker start -a' attaches before it starts
-	}
-	x := &session{id: t.Id, task: t, made: time.Now(), began: true, done: make(chan struct{}),
-		start: &shoalv1.ExecRequest_Start{Task: t.Id, Attach: true, Run: run, Tty: t.GetSpec().GetTty(), Stdin: flag(r, "stdin") && t.GetSpec().GetStdin()}}
-	// For its terminal's size, and for how it ended; the last one counts.
-	if err := s.execs.put(x); err != nil {
-		return err
-	}
-	return s.talk(w, r, x)
-}
-
-// talk takes the connection over: the client's half of it is the program's input.
-func (s *Server) talk(w http.ResponseWriter, r *http.Request, x *session) error {
-	// Output that goes on after the client has ended its half needs the whole connection.
-	conn, buf, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		return fmt.Errorf("can't switch the connection to a raw stream: %w", err)
-	}
-	defer conn.Close()
-	kind := rawStream
-	if !x.start.Tty && newerThan(r, 42) {
-		kind = multiplexed
-	}
-	head := "HTTP/1.1 200 OK\r\nContent-Type: " + kind + "\r\n\r\n"
-	if r.Header.Get("Upgrade") != "" {
-		head = "HTTP/1.1 101 UPGRADED\r\nContent-Type: " + kind + "\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n"
-	}
-	if _, err := io.WriteString(conn, head); err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithCancel(serving(r))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	out, errs := io.Writer(framed{conn, stdout}), io.Writer(framed{conn, stderr})
-	if x.start.Tty {
-		out, errs = conn, conn
-	}
-	// Why a container did not start is told to who starts it.
-	if err := s.converse(ctx, x, buf, out, errs); err != nil && ctx.Err() == nil && !x.start.Attach {
-		fmt.Fprintln(errs, client.Message(err))
-	}
-	return nil
+// commandLine returns the command as Docker's events have it.
+func (x *session) commandLine() string {
+	argv := spec.Raws(x.start.GetCommand())
+	return argv[0] + " " + strings.Join(argv[1:], " ")
 }
 
 // serving returns a context that ends with the server. A request's own ends when its client
@@ -230,21 +193,8 @@ func newerThan(r *http.Request, n int) bool {
 	return !ok || v >= n
 }
 
-// framed writes output of one stream.
-type framed struct {
-	conn   net.Conn
-	stream byte
-}
-
-func (f framed) Write(b []byte) (int, error) {
-	if _, err := f.conn.Write(frame(f.stream, b)); err != nil {
-		return 0, err
-	}
-	return len(b), nil
-}
-
 // converse runs a session until its program ends, and notes how. in may be nil.
-func (s *Server) converse(ctx context.Context, x *session, in *bufio.ReadWriter, out, errs io.Writer) (err error) {
+func (s *Server) converse(ctx context.Context, x *session, in io.Reader, out, errs io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream := s.c.Node.Exec(ctx)
@@ -257,6 +207,9 @@ func (s *Server) converse(ctx context.Context, x *session, in *bufio.ReadWriter,
 		x.mu.Lock()
 		x.running, x.send, x.exit, x.made = false, nil, &code, time.Now()
 		x.mu.Unlock()
+		if !x.start.GetAttach() {
+			s.record(ctx, x.task, "exec_die", "execID", x.id, "exitCode", strconv.Itoa(code))
+		}
 		close(x.done)
 	}()
 	if err := x.tell(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Start_{Start: x.start}}); err != nil && !errors.Is(err, io.EOF) {
@@ -315,6 +268,9 @@ func (x *session) input(in io.Reader) {
 				return
 			}
 		}
+		if _, detached := errors.AsType[term.EscapeError](err); detached {
+			return
+		}
 		if err != nil {
 			_ = x.tell(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_StdinEof{StdinEof: true}}) // the program has ended, or learns it now
 			return
@@ -335,7 +291,9 @@ func (s *Server) execResize(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		id = t.Id
+		if id = t.GetId(); !t.Runs() {
+			return notRunning(t)
+		}
 	}
 	x, err := s.execs.get(id)
 	if err != nil {
@@ -355,7 +313,7 @@ func (s *Server) execInspect(w http.ResponseWriter, r *http.Request) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	out := container.ExecInspectResponse{ID: x.id, ContainerID: x.task.Id, Running: x.running, ExitCode: x.exit, OpenStdin: x.start.Stdin, OpenStdout: true, OpenStderr: true,
+	out := container.ExecInspectResponse{ID: x.id, ContainerID: x.task.Id, Running: x.running, ExitCode: x.exit, OpenStdin: x.start.Stdin, OpenStdout: x.stdout, OpenStderr: x.stderr,
 		ProcessConfig: &container.ExecProcessConfig{Tty: x.start.Tty, User: x.start.User}}
 	if argv := spec.Raws(x.start.Command); len(argv) > 0 {
 		out.ProcessConfig.Entrypoint, out.ProcessConfig.Arguments = argv[0], argv[1:]

@@ -1,11 +1,14 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // filters are those of a request. Of a key's values any may match, but of labels all must,
@@ -106,4 +109,56 @@ func (f filters) flag(key string) (on, given bool) {
 		return true, true
 	}
 	return false, true
+}
+
+// checkFlags refuses other values than on and off for some filters.
+func (f filters) checkFlags(keys ...string) error {
+	for _, key := range keys {
+		for _, v := range f[key] {
+			if _, err := strconv.ParseBool(v); err != nil {
+				return status(http.StatusBadRequest, "invalid filter '%s=%s': use true or false", key, v)
+			}
+		}
+	}
+	return nil
+}
+
+// until reads the filter until. It is zero if none was given.
+func (f filters) until() (time.Time, error) {
+	if len(f["until"]) > 1 {
+		return time.Time{}, status(http.StatusBadRequest, "more than one until filter specified")
+	}
+	for _, text := range f["until"] {
+		if ago, err := time.ParseDuration(text); err == nil && text != "0" {
+			return time.Now().Add(-ago), nil
+		}
+		for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02T15", time.DateOnly} {
+			for _, zone := range []string{"", "Z07:00"} {
+				if at, err := time.ParseInLocation(layout+zone, text, time.Local); err == nil {
+					return at, nil
+				}
+			}
+		}
+		at, err := unixTime(text)
+		if err != nil {
+			return at, status(http.StatusBadRequest, "invalid filter 'until=%s': use a duration like 24h, a date, or "+
+				"seconds since 1970", text)
+		}
+		return cmp.Or(at, time.Unix(0, 0)), nil
+	}
+	return time.Time{}, nil
+}
+
+// pruneFilter reads the filters that prune has for all kinds of objects, and those named. Its function tells whether
+// they select an object.
+func pruneFilter(r *http.Request, more ...string) (func(map[string]string, time.Time) bool, filters, error) {
+	f, err := parseFilters(r, append(more, "label", "label!", "until")...)
+	if err != nil {
+		return nil, nil, err
+	}
+	until, err := f.until()
+	return func(labels map[string]string, created time.Time) bool {
+		return f.labels("label", labels) && (len(f["label!"]) == 0 || !f.labels("label!", labels)) &&
+			(until.IsZero() || !created.After(until))
+	}, f, cmp.Or(err, f.checkFlags(more...))
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -13,13 +14,21 @@ import (
 
 // imageLoad takes an archive of 'docker save' into this node.
 func (s *Server) imageLoad(w http.ResponseWriter, r *http.Request) error {
-	names, err := s.load(r)
+	names, err := s.load(r.Context(), r.Body)
+	if err != nil && strings.HasPrefix(message(err), "not an archive") { // which clients look for in the stream
+		w.Header().Set("Content-Type", "application/json")
+		return (&progress{w: w, begun: true}).end(err)
+	}
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/json")
-	for _, n := range names {
-		if _, err := w.Write(compact(map[string]string{"stream": "Loaded image: " + n + "\n"})); err != nil {
+	for _, name := range names {
+		text := "Loaded image: " + name
+		if _, id, nameless := strings.Cut(name, "@"); nameless {
+			text = "Loaded image ID: " + id
+		}
+		if _, err := w.Write(compact(map[string]string{"stream": text + "\n"})); err != nil {
 			return err
 		}
 	}
@@ -27,10 +36,10 @@ func (s *Server) imageLoad(w http.ResponseWriter, r *http.Request) error {
 }
 
 // load loads the images of an archive under their own names.
-func (s *Server) load(r *http.Request) ([]string, error) {
-	stream := s.c.Node.ImageLoad(r.Context())
+func (s *Server) load(ctx context.Context, archive io.Reader) ([]string, error) {
+	stream := s.c.Node.ImageLoad(ctx)
 	for buf := make([]byte, 64<<10); ; {
-		n, err := r.Body.Read(buf)
+		n, err := archive.Read(buf)
 		if n > 0 && stream.Send(&shoalv1.ImageLoadRequest{Data: buf[:n]}) != nil {
 			break // the answer says why
 		}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,81 +28,6 @@ func familiar(name string) string {
 
 func repo(name string) string { n, _, _ := strings.Cut(name, "@"); return n }
 
-func digests(i *shoalv1.Image) []string {
-	if i.Digest == "" {
-		return []string{}
-	}
-	name := repo(i.Name)
-	if at := strings.LastIndexByte(name, ':'); at > strings.LastIndexByte(name, '/') {
-		name = name[:at]
-	}
-	return []string{name + "@" + i.Digest}
-}
-
-func tags(i *shoalv1.Image) []string {
-	if n := repo(i.Name); n != "" && !strings.HasPrefix(n, "sha256:") && !strings.Contains(i.Name, "@") {
-		return []string{n}
-	}
-	return []string{}
-}
-
-var imageIDRE = regexp.MustCompile(`^(sha256:)?[0-9a-f]{4,64}$`)
-
-// imageNamed is the name of the image of this node whose ID begins so; what is no such ID is
-// a name itself.
-func (s *Server) imageNamed(ctx context.Context, ref string) (string, error) {
-	if !imageIDRE.MatchString(ref) {
-		return ref, nil
-	}
-	resp, err := s.c.Node.ImageList(ctx, connect.NewRequest(&shoalv1.ImageListRequest{}))
-	if err != nil {
-		return "", err
-	}
-	found, short := (*shoalv1.Image)(nil), strings.TrimPrefix(ref, "sha256:")
-	for _, i := range resp.Msg.Images {
-		switch {
-		case i.Name == ref || i.Name == ref+":latest":
-			return ref, nil
-		case !strings.HasPrefix(strings.TrimPrefix(i.Digest, "sha256:"), short):
-		case found == nil:
-			found = i
-		case found.Digest != i.Digest:
-			return "", status(http.StatusBadRequest, "image ID %s is ambiguous: more than one image begins with it", ref)
-		}
-	}
-	switch {
-	case found != nil:
-		return found.Name, nil
-	case len(short) == 64: // which is no name
-		return "", status(http.StatusNotFound, "No such image: %s", ref)
-	}
-	return ref, nil
-}
-
-func imageOf(i *shoalv1.Image) image.Summary {
-	return image.Summary{ID: i.Digest, Created: i.CreatedMs / 1000, Labels: map[string]string{}, RepoTags: tags(i), RepoDigests: digests(i), Size: max(i.Size, 0), SharedSize: -1, Containers: int64(len(i.InUse))}
-}
-
-func (s *Server) imageList(w http.ResponseWriter, r *http.Request) error {
-	f, err := parseFilters(r, "dangling", "label", "reference")
-	if err != nil {
-		return err
-	}
-	resp, err := s.c.Node.ImageList(r.Context(), connect.NewRequest(&shoalv1.ImageListRequest{}))
-	if err != nil {
-		return err
-	}
-	out := []image.Summary{}
-	for _, i := range resp.Msg.Images {
-		dangling, whether := f.flag("dangling")
-		if whether && dangling != (len(tags(i)) == 0) || !f.part("reference", i.Name, i.Ref) || len(f["label"]) > 0 {
-			continue
-		}
-		out = append(out, imageOf(i))
-	}
-	return ok(w, out)
-}
-
 // imageInspect answers /images/NAME/json: names have slashes.
 func (s *Server) imageInspect(w http.ResponseWriter, r *http.Request) error {
 	name, is := strings.CutSuffix(r.PathValue("name"), "/json")
@@ -116,54 +40,34 @@ func (s *Server) imageInspect(w http.ResponseWriter, r *http.Request) error {
 	if !is {
 		return notFound(w, r)
 	}
-	name, err := s.imageNamed(r.Context(), name)
+	all, err := s.images(r.Context())
 	if err != nil {
 		return err
 	}
-	resp, err := s.c.Node.ImageInspect(r.Context(), connect.NewRequest(&shoalv1.ImageInspectRequest{Image: name}))
+	i, err := all.find(name)
+	if err != nil {
+		return err
+	}
+	resp, err := s.c.Node.ImageInspect(r.Context(), connect.NewRequest(&shoalv1.ImageInspectRequest{Image: i.first.GetRef()}))
 	if err != nil {
 		return absent(err, "No such image: %s", name)
 	}
-	i := resp.Msg.Image
-	out := image.InspectResponse{ID: i.GetDigest(), RepoTags: tags(i), RepoDigests: digests(i), Size: max(i.GetSize(), 0), Created: docker.Time(i.GetCreatedMs())}
+	out := struct {
+		image.InspectResponse
+		Parent string
+	}{image.InspectResponse{
+		ID: i.id, RepoTags: i.tags, RepoDigests: i.digests, Size: max(i.first.GetSize(), 0),
+		Created: docker.Time(i.first.GetCreatedMs()),
+	}, i.parent}
+	var layers struct {
+		Type  string
+		Diffs []string `json:"diff_ids"`
+	}
 	// What the image says of itself has the same names as here, in another case.
-	_ = json.Unmarshal(resp.Msg.Config, &struct {
-		Config       any
-		Architecture *string
-		Os           *string
-		Author       *string
-		Variant      *string
-	}{&out.Config, &out.Architecture, &out.Os, &out.Author, &out.Variant})
-	return ok(w, out)
-}
-
-func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
-	name := r.PathValue("name")
-	resp, err := s.c.Node.ImageRemove(r.Context(), connect.NewRequest(&shoalv1.ImageRemoveRequest{Image: name, Force: flag(r, "force")}))
-	if err != nil {
-		return absent(err, "No such image: %s", name)
-	}
-	out := []image.DeleteResponse{}
-	for _, n := range resp.Msg.Removed {
-		out = append(out, image.DeleteResponse{Untagged: familiar(n)})
-	}
-	return ok(w, out)
-}
-
-func (s *Server) imagePrune(w http.ResponseWriter, r *http.Request) error {
-	f, err := parseFilters(r, "dangling")
-	if err != nil {
-		return err
-	}
-	dangling, given := f.flag("dangling")
-	resp, err := s.c.Node.ImagePrune(r.Context(), connect.NewRequest(&shoalv1.ImagePruneRequest{All: given && !dangling}))
-	if err != nil {
-		return err
-	}
-	out := image.PruneReport{ImagesDeleted: []image.DeleteResponse{}, SpaceReclaimed: uint64(max(resp.Msg.Bytes, 0))}
-	for _, n := range resp.Msg.Removed {
-		out.ImagesDeleted = append(out.ImagesDeleted, image.DeleteResponse{Untagged: familiar(n)})
-	}
+	_ = json.Unmarshal(resp.Msg.GetConfig(), &struct {
+		Config, Architecture, Os, Author, Variant, RootFS any
+	}{&out.Config, &out.Architecture, &out.Os, &out.Author, &out.Variant, &layers})
+	out.RootFS = image.RootFS{Type: layers.Type, Layers: layers.Diffs}
 	return ok(w, out)
 }
 
@@ -175,7 +79,7 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 	name, tag := r.FormValue("fromImage"), r.FormValue("tag")
 	switch {
 	case name == "":
-		return status(http.StatusNotImplemented, "importing images is not supported: use 'shoal image load'")
+		return s.imageImport(w, r)
 	case strings.HasPrefix(tag, "sha256:"):
 		name, tag = name+"@"+tag, ""
 	case tag != "":

@@ -12,6 +12,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Streams of a frame.
@@ -170,9 +171,12 @@ func (s *Server) containerLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o.tty = t.GetSpec().GetTty()
+	if t.GetSpec().GetLog().GetDriver() == spec.LogNone {
+		return status(http.StatusNotImplemented, "configured logging driver does not support reading")
+	}
+	o.tty, o.opt.Follow = t.GetSpec().GetTty(), o.opt.Follow && t.Active()
 	if err := o.begin(); err != nil {
 		return err
 	}
-	return s.c.TaskLogs(r.Context(), t, o.opt, o.sink())
+	return s.c.TaskLogs(r.Context(), t.Task, o.opt, o.sink())
 }

@@ -3,20 +3,91 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
+	"net/netip"
+	"slices"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/network"
+	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/spec"
 )
 
+// nodeNetworks returns the networks that this node shows: on a manager those of the cluster, otherwise those that
+// are on the node.
+func (s *Server) nodeNetworks(ctx context.Context) (all []*shoalv1.Network, err error) {
+	m, err := s.info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if controls(m) {
+		all, _, err = s.c.Networks(ctx)
+	} else {
+		var nets docker.Networks
+		_, nets, err = s.here(ctx, false)
+		all = slices.Collect(maps.Values(nets))
+	}
+	all = slices.DeleteFunc(all, func(n *shoalv1.Network) bool {
+		return n.GetNode() != "" && n.GetNode() != m.GetNode().GetId()
+	})
+	has := func(name string) int {
+		return slices.IndexFunc(all, func(n *shoalv1.Network) bool { return n.GetName() == name })
+	}
+	for name, driver := range map[string]string{
+		containers.Bridge: spec.DriverBridge, spec.HostNetwork: spec.DriverHost, spec.NoneNetwork: spec.DriverNull,
+	} {
+		if has(name) >= 0 {
+			continue
+		}
+		n := &shoalv1.Network{}
+		if i := has(spec.DefaultNetwork); i >= 0 && name == containers.Bridge {
+			n = proto.CloneOf(all[i])
+		}
+		n.Id, n.Name, n.Driver = name, name, driver
+		all = append(all, n)
+	}
+	if m.GetSolo() { // which has no networks of a cluster
+		all = slices.DeleteFunc(all, func(n *shoalv1.Network) bool { return n.GetName() == spec.DefaultNetwork })
+	}
+	slices.SortFunc(all, func(a, b *shoalv1.Network) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	return all, err
+}
+
+// shownNetwork finds one of nodeNetworks by its ID, its name, or the beginning of its ID.
+func (s *Server) shownNetwork(ctx context.Context, ref string) (*shoalv1.Network, error) {
+	all, err := s.nodeNetworks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, is := range []func(*shoalv1.Network) bool{
+		func(n *shoalv1.Network) bool { return n.GetId() == ref },
+		func(n *shoalv1.Network) bool { return n.GetName() == ref },
+		func(n *shoalv1.Network) bool { return spec.IsID(n.GetId()) && strings.HasPrefix(n.GetId(), ref) },
+	} {
+		switch found := slices.DeleteFunc(slices.Clone(all), func(n *shoalv1.Network) bool { return !is(n) }); {
+		case len(found) == 1:
+			return found[0], nil
+		case len(found) > 1:
+			return nil, status(http.StatusBadRequest, "network %s is ambiguous: more than one ID begins with it", ref)
+		}
+	}
+	return nil, status(http.StatusNotFound, "network %s not found", ref)
+}
+
+// network finds a network of the cluster.
 func (s *Server) network(ctx context.Context, ref string) (*shoalv1.Network, error) {
 	ns, _, err := s.c.Networks(ctx, ref)
+	if ref == containers.Bridge && isStatus(err, http.StatusNotFound) {
+		ns, _, err = s.c.Networks(ctx, spec.DefaultNetwork)
+	}
 	if err != nil {
 		return nil, absent(err, "network %s not found", ref)
 	}
@@ -28,7 +99,7 @@ func (s *Server) network(ctx context.Context, ref string) (*shoalv1.Network, err
 
 // builtIn tells whether a network is there from the start.
 func builtIn(n *shoalv1.Network) bool {
-	return n.Name == spec.DefaultNetwork || n.Name == spec.HostNetwork || n.Name == spec.NoneNetwork
+	return n.GetName() == spec.DefaultNetwork || n.GetName() == n.GetId()
 }
 
 func kindOf(n *shoalv1.Network) string {
@@ -38,15 +109,22 @@ func kindOf(n *shoalv1.Network) string {
 	return "custom"
 }
 
+// inspectNetwork returns a network without its containers. In Docker only networks of a swarm are attachable.
+func inspectNetwork(n *shoalv1.Network) (network.Inspect, error) {
+	d, err := docker.NetworkInspect(n, nil)
+	d.Attachable = d.Attachable && n.GetDriver() == spec.DriverOverlay
+	return d, err
+}
+
 func (s *Server) networkList(w http.ResponseWriter, r *http.Request) error {
 	f, err := parseFilters(r, "dangling", "driver", "id", "label", "name", "scope", "type")
 	if err != nil {
 		return err
 	}
-	if err := f.only("type", "builtin", "custom"); err != nil {
+	if err := cmp.Or(f.only("type", "builtin", "custom"), f.checkFlags("dangling")); err != nil {
 		return err
 	}
-	nets, _, err := s.c.Networks(r.Context())
+	nets, err := s.nodeNetworks(r.Context())
 	if err != nil {
 		return err
 	}
@@ -63,7 +141,7 @@ func (s *Server) networkList(w http.ResponseWriter, r *http.Request) error {
 			whether && dangling == (used[n.Id] || builtIn(n)) {
 			continue
 		}
-		d, err := docker.NetworkInspect(n, nil)
+		d, err := inspectNetwork(n)
 		if err != nil {
 			s.log.Warn("Docker's API: can't convert a network", "network", n.Name, "error", err)
 			continue
@@ -75,6 +153,14 @@ func (s *Server) networkList(w http.ResponseWriter, r *http.Request) error {
 
 // used are the networks that something is on.
 func (s *Server) used(ctx context.Context) (map[string]bool, error) {
+	if m, err := s.info(ctx); err != nil || !controls(m) {
+		nets, err := s.nodeNetworks(ctx) // a worker has those that are in use
+		out := map[string]bool{}
+		for _, n := range nets {
+			out[n.GetId()] = true
+		}
+		return out, err
+	}
 	tasks, err := s.c.Tasks(ctx, &shoalv1.ListTasksRequest{})
 	if err != nil {
 		return nil, err
@@ -98,20 +184,33 @@ func (s *Server) used(ctx context.Context) (map[string]bool, error) {
 }
 
 func (s *Server) networkInspect(w http.ResponseWriter, r *http.Request) error {
-	n, err := s.network(r.Context(), r.PathValue("ref"))
+	n, err := s.shownNetwork(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
 	if scope := r.FormValue("scope"); scope != "" && scope != docker.Scope(n.Driver) {
 		return status(http.StatusNotFound, "network %s not found", r.PathValue("ref"))
 	}
-	tasks, err := s.c.Tasks(r.Context(), &shoalv1.ListTasksRequest{})
+	d, err := inspectNetwork(n)
 	if err != nil {
 		return err
 	}
-	d, err := docker.NetworkInspect(n, tasks)
+	all, nets, err := s.here(r.Context(), false)
 	if err != nil {
 		return err
+	}
+	for _, c := range all {
+		if !c.Runs() {
+			continue
+		}
+		shown, err := c.Inspect(nets)
+		if e := shown.NetworkSettings.Networks[n.GetName()]; err == nil && e != nil {
+			d.Containers[c.GetId()] = network.EndpointResource{
+				Name: c.GetName(), EndpointID: e.EndpointID, MacAddress: e.MacAddress,
+				IPv4Address: netip.PrefixFrom(e.IPAddress, e.IPPrefixLen),
+				IPv6Address: netip.PrefixFrom(e.GlobalIPv6Address, e.GlobalIPv6PrefixLen),
+			}
+		}
 	}
 	return ok(w, d)
 }
@@ -125,12 +224,18 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return badSpec(err)
 	}
-	if req.Driver == spec.DriverBridge {
-		m, err := s.info(r.Context())
-		if err != nil {
-			return err
-		}
-		req.Node = m.Node.GetId() // as in Docker, it is this engine's
+	if req.GetName() == containers.Bridge {
+		return status(http.StatusForbidden, "operation is not permitted on predefined %s network", req.GetName())
+	}
+	if req.GetDriver() != spec.DriverBridge {
+		err = s.needManager(r.Context())
+	} else {
+		var m *shoalv1.InfoResponse
+		m, err = s.ownCluster(r.Context())
+		req.Node = m.GetNode().GetId() // as in Docker, it is this engine's
+	}
+	if err != nil {
+		return err
 	}
 	n, err := s.c.CreateNetwork(r.Context(), req)
 	if err != nil {
@@ -139,28 +244,50 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		}
 		return err
 	}
+	s.recordBridge(r.Context(), n, "create")
 	_, warnings := docker.FitNetwork(in)
 	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id, Warning: strings.Join(warnings, "; ")})
 }
 
+// recordBridge adds an event of a network that is only this node's. The managers have those of the others.
+func (s *Server) recordBridge(ctx context.Context, n *shoalv1.Network, action string) {
+	if n.GetDriver() == spec.DriverBridge {
+		s.recordOn(ctx, "", "network", action, n.GetId(), "name", n.GetName(), "type", n.GetDriver())
+	}
+}
+
 func (s *Server) networkRemove(w http.ResponseWriter, r *http.Request) error {
-	n, err := s.network(r.Context(), r.PathValue("ref"))
+	n, err := s.shownNetwork(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
-	if _, err := s.c.Control.RemoveNetwork(r.Context(), connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: n.Id})); err != nil {
-		return absent(err, "network %s not found", r.PathValue("ref"))
+	if builtIn(n) {
+		return status(http.StatusForbidden, "%s is a pre-defined network and cannot be removed", n.GetName())
 	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	if _, err := s.ownCluster(r.Context()); err != nil {
+		return err
+	}
+	err = s.removeNetwork(r.Context(), n)
+	if n.GetDriver() == spec.DriverBridge && isStatus(err, http.StatusBadRequest) {
+		return status(http.StatusForbidden, "network %s has active endpoints: %s", n.GetName(), message(err))
+	}
+	return noContent(w, absent(err, "network %s not found", r.PathValue("ref")))
+}
+
+func (s *Server) removeNetwork(ctx context.Context, n *shoalv1.Network) error {
+	_, err := s.c.Control.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: n.GetId()}))
+	if err == nil {
+		s.recordBridge(ctx, n, "destroy")
+	}
+	return err
 }
 
 func (s *Server) networkPrune(w http.ResponseWriter, r *http.Request) error {
-	f, err := parseFilters(r, "label")
+	wanted, _, err := pruneFilter(r)
 	if err != nil {
 		return err
 	}
-	nets, _, err := s.c.Networks(r.Context())
+	nets, err := s.nodeNetworks(r.Context())
 	if err != nil {
 		return err
 	}
@@ -170,65 +297,15 @@ func (s *Server) networkPrune(w http.ResponseWriter, r *http.Request) error {
 	}
 	out := network.PruneReport{NetworksDeleted: []string{}}
 	for _, n := range nets {
-		if builtIn(n) || used[n.Id] || !f.labels("label", n.Labels) {
+		if builtIn(n) || used[n.GetId()] || !wanted(n.GetLabels(), time.UnixMilli(n.GetCreatedMs())) {
 			continue
 		}
-		// One that is used by now stays.
-		if _, err := s.c.Control.RemoveNetwork(r.Context(), connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: n.Id})); err == nil {
-			out.NetworksDeleted = append(out.NetworksDeleted, n.Name)
+		if s.removeNetwork(r.Context(), n) == nil { // one that is used by now stays
+			out.NetworksDeleted = append(out.NetworksDeleted, n.GetName())
 		}
 	}
+	s.recordPrune(r.Context(), "network", 0)
 	return ok(w, out)
-}
-
-func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
-	var in network.ConnectRequest
-	if err := decode(r, &in); err != nil {
-		return err
-	}
-	n, err := s.network(r.Context(), r.PathValue("ref"))
-	if err != nil {
-		return err
-	}
-	req := &shoalv1.ConnectNetworkRequest{Network: n.Id, Target: in.Container}
-	if e := in.EndpointConfig; e != nil {
-		req.Aliases = e.Aliases
-		if c := e.IPAMConfig; c != nil && c.IPv4Address.IsValid() {
-			req.Addrs = append(req.Addrs, c.IPv4Address.String())
-		}
-		if c := e.IPAMConfig; c != nil && c.IPv6Address.IsValid() {
-			req.Addrs = append(req.Addrs, c.IPv6Address.String())
-		}
-	}
-	resp, err := s.c.Control.ConnectNetwork(r.Context(), connect.NewRequest(req))
-	if err != nil {
-		return err
-	}
-	if err := s.c.AwaitConnected(r.Context(), n.Id, resp.Msg); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
-}
-
-func (s *Server) networkDisconnect(w http.ResponseWriter, r *http.Request) error {
-	var in network.DisconnectRequest
-	if err := decode(r, &in); err != nil {
-		return err
-	}
-	n, err := s.network(r.Context(), r.PathValue("ref"))
-	if err != nil {
-		return err
-	}
-	resp, err := s.c.Control.DisconnectNetwork(r.Context(), connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: n.Id, Target: in.Container}))
-	if err != nil {
-		return err
-	}
-	if err := s.c.AwaitDisconnected(r.Context(), n.Id, resp.Msg); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
 }
 
 // message is an error's text for a warning.

@@ -64,12 +64,12 @@ func TestNetworksInUse(t *testing.T) {
 	}
 	n.lists(list, map[string]string{
 		"type=custom": "near unused used", "name=used": "unused used", "name=^used$": "used", "id=" + id[:8]: "used",
-		"driver=bridge": "near", "scope=local type=custom": "near", "label=team": "unused used", "label=team=b": "unused",
+		"driver=bridge": "bridge near", "scope=local type=custom": "near", "label=team": "unused used", "label=team=b": "unused",
 		"dangling=true": "near unused", "dangling=false type=custom": "used",
 	})
 	n.fails(400, "invalid type filter: 'own'", errOf(list(filter("type=own"))))
 	n.fails(400, "web", errOf(n.NetworkRemove(ctx, "used", moby.NetworkRemoveOptions{})))
-	connect := moby.NetworkConnectOptions{Container: "no-such"}
+	connect := moby.NetworkConnectOptions{Container: "web"}
 	n.fails(404, "network no-net not found", errOf(n.NetworkConnect(ctx, "no-net", connect)))
 	n.fails(404, "nosuch", errOf(n.NetworkDisconnect(ctx, id, moby.NetworkDisconnectOptions{Container: "nosuch"})))
 	for _, c := range [][2]string{{"label=team", "unused"}, {"", "near"}, {"", ""}} {

@@ -42,6 +42,22 @@ func (s *Server) trust(ctx context.Context) func(*shoalv1.NodeInfo) swarm.TLSInf
 	}
 }
 
+// nodeOf returns a node with what Docker's tools ask of its engine.
+func nodeOf(n *shoalv1.NodeInfo) (swarm.Node, error) {
+	d, err := docker.Node(n)
+	engine := &d.Description.Engine
+	engine.EngineVersion = engineVersion
+	add := func(kind string, names ...string) {
+		for _, name := range names {
+			engine.Plugins = append(engine.Plugins, swarm.PluginDescription{Type: kind, Name: name})
+		}
+	}
+	add("Log", spec.LogDrivers()...)
+	add("Network", networkDrivers...)
+	add("Volume", append([]string{"local"}, n.GetVolumePlugins()...)...)
+	return d, err
+}
+
 func (s *Server) nodeList(w http.ResponseWriter, r *http.Request) error {
 	f, err := parseFilters(r, "id", "label", "membership", "name", "node.label", "role")
 	if err != nil {
@@ -60,7 +76,7 @@ func (s *Server) nodeList(w http.ResponseWriter, r *http.Request) error {
 		if !f.prefix("id", n.Id) || !f.prefix("name", n.Name) || !f.is("role", n.Role) || !f.is("membership", "accepted") || !f.labels("label", n.EngineLabels) || !f.labels("node.label", n.Labels) {
 			continue
 		}
-		d, err := docker.Node(n)
+		d, err := nodeOf(n)
 		if err != nil {
 			s.log.Warn("Docker's API: can't convert a node", "node", n.Name, "error", err)
 			continue
@@ -76,7 +92,7 @@ func (s *Server) nodeInspect(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	d, err := docker.Node(n)
+	d, err := nodeOf(n)
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,15 @@ func TestSwarm(t *testing.T) {
 	if is := tokens(); is.Worker == was.Worker || is.Manager != was.Manager {
 		t.Errorf("the tokens were %v, and are %v", was, is)
 	}
-	n.fails(501, "changing the settings of a swarm", errOf(n.SwarmUpdate(ctx, moby.SwarmUpdateOptions{})))
+	before, err := n.SwarmInspect(ctx, moby.SwarmInspectOptions{})
+	must(t, err)
+	change := moby.SwarmUpdateOptions{Version: before.Swarm.Version, Spec: before.Swarm.Spec}
+	change.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(2))
+	n.succeeds(http.StatusOK, errOf(n.SwarmUpdate(ctx, change)))
+	after, err := n.SwarmInspect(ctx, moby.SwarmInspectOptions{})
+	must(t, err)
+	sameJSON(t, "the settings", after.Swarm.Spec, change.Spec)
+	n.fails(500, "update out of sequence", errOf(n.SwarmUpdate(ctx, change)))
 	n.fails(503, "--force", errOf(n.SwarmLeave(ctx, moby.SwarmLeaveOptions{})))
 	n.succeeds(http.StatusOK, errOf(n.SwarmLeave(ctx, moby.SwarmLeaveOptions{Force: true})))
 	if ping, err := n.Ping(ctx, moby.PingOptions{}); err != nil || ping.SwarmStatus.NodeState != "inactive" {

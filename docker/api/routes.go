@@ -1,8 +1,15 @@
 package api
 
-import "net/http"
+import (
+	"net/http"
+	"strings"
+)
 
-const noBuild = "builds are not supported here: build with docker and push"
+const noBuild = "build with a Docker Engine or buildah, then push the image, or run " +
+	"'docker -H ENGINE save IMAGE | docker load'"
+
+const noPlugins = "managed plugins can't be installed: run a volume plugin as a program that listens in " +
+	"/run/docker/plugins"
 
 // routes are all that is answered. What Docker has beyond them is answered by 501, and says
 // what there is instead.
@@ -27,13 +34,13 @@ func (s *Server) routes() map[string]handler {
 		"POST /nodes/{ref}/update":    m(s.nodeUpdate),
 		"DELETE /nodes/{ref}":         m(s.nodeRemove),
 
-		"GET /networks":                   m(s.networkList),
-		"POST /networks/create":           m(s.networkCreate),
-		"POST /networks/prune":            m(s.networkPrune),
-		"GET /networks/{ref}":             m(s.networkInspect),
-		"DELETE /networks/{ref}":          m(s.networkRemove),
-		"POST /networks/{ref}/connect":    m(s.networkConnect),
-		"POST /networks/{ref}/disconnect": m(s.networkDisconnect),
+		"GET /networks":                   s.networkList,
+		"POST /networks/create":           s.networkCreate,
+		"POST /networks/prune":            s.networkPrune,
+		"GET /networks/{ref}":             s.networkInspect,
+		"DELETE /networks/{ref}":          s.networkRemove,
+		"POST /networks/{ref}/connect":    s.networkConnect,
+		"POST /networks/{ref}/disconnect": s.networkDisconnect,
 
 		"GET /swarm":              m(s.swarmInspect),
 		"POST /swarm/init":        s.swarmInit,
@@ -44,21 +51,22 @@ func (s *Server) routes() map[string]handler {
 		"POST /swarm/unlock":      s.swarmUnlock,
 		"GET /events":             s.events,
 		"GET /containers/json":    s.containerList,
-		"POST /containers/create": m(s.containerCreate),
+		"POST /containers/create": s.containerCreate,
 		"POST /containers/prune":  s.containerPrune,
 
 		"GET /containers/{ref}/json":     s.containerInspect,
 		"GET /containers/{ref}/logs":     s.containerLogs,
 		"GET /containers/{ref}/top":      s.containerTop,
 		"GET /containers/{ref}/stats":    s.containerStats,
-		"/containers/{ref}/archive":      s.archive,
+		"GET /containers/{ref}/archive":  s.archive, // and HEAD
+		"PUT /containers/{ref}/archive":  s.archive,
 		"POST /containers/{ref}/stop":    s.containerStop,
 		"POST /containers/{ref}/kill":    s.containerKill,
 		"POST /containers/{ref}/start":   s.containerStart,
 		"POST /containers/{ref}/restart": s.containerRestart,
 		"POST /containers/{ref}/rename":  s.containerRename,
 		"POST /containers/{ref}/wait":    s.containerWait,
-		"DELETE /containers/{ref}":       s.containerRemove,
+		"DELETE /containers/{ref...}":    s.containerRemove,
 		"POST /containers/{ref}/exec":    s.execCreate,
 		"POST /exec/{id}/start":          s.execStart,
 		"POST /exec/{id}/resize":         s.execResize,
@@ -82,21 +90,24 @@ func (s *Server) routes() map[string]handler {
 		"POST /volumes/prune":    s.volumePrune,
 		"GET /system/df":         s.diskUsage,
 
-		"POST /containers/{ref}/attach":  s.attach,
-		"POST /containers/{ref}/resize":  s.execResize,
-		"POST /containers/{ref}/pause":   s.containerPause,
-		"POST /containers/{ref}/unpause": s.containerUnpause,
-		"POST /containers/{ref}/update":  s.containerUpdate,
-		"GET /containers/{ref}/changes":  s.containerChanges,
-		"GET /containers/{ref}/export":   s.containerExport,
-		"POST /commit":                   s.commit,
-		"POST /build":                    lacking(noBuild),
-		"POST /build/prune":              nothingBuilt,
-		"POST /session":                  lacking(noBuild),
-		"POST /auth":                     lacking("use 'shoal login', which keeps the login where docker does; it is tried when an image is fetched"),
-		"/plugins":                       lacking("there are no plugins"),
-		"/plugins/{rest...}":             lacking("there are no plugins"),
-		"/":                              notFound,
+		"POST /containers/{ref}/attach":   s.attach,
+		"POST /containers/{ref}/resize":   s.execResize,
+		"POST /containers/{ref}/pause":    s.containerPause,
+		"POST /containers/{ref}/unpause":  s.containerUnpause,
+		"POST /containers/{ref}/update":   s.containerUpdate,
+		"GET /containers/{ref}/changes":   s.containerChanges,
+		"GET /containers/{ref}/export":    s.containerExport,
+		"POST /commit":                    s.commit,
+		"POST /build":                     lacking(noBuild),
+		"POST /build/prune":               nothingBuilt,
+		"POST /session":                   lacking(noBuild),
+		"POST /auth":                      s.login,
+		"GET /containers/{ref}/attach/ws": s.attachWebSocket,
+		"GET /plugins":                    noneInstalled,
+		"GET /plugins/privileges":         lacking(noPlugins),
+		"GET /plugins/{rest...}":          notInstalled,
+		"/plugins/{rest...}":              lacking(noPlugins),
+		"/":                               notFound,
 	}
 	for _, k := range []blobKind{secrets, configs} {
 		out["GET /"+k.path] = m(s.blobList(k))
@@ -116,4 +127,11 @@ func notFound(http.ResponseWriter, *http.Request) error {
 // end: there is none.
 func nothingBuilt(w http.ResponseWriter, _ *http.Request) error {
 	return ok(w, map[string]any{"CachesDeleted": []string{}, "SpaceReclaimed": 0})
+}
+
+// noneInstalled lists the managed plugins. Docker doesn't list those that run as programs, either.
+func noneInstalled(w http.ResponseWriter, _ *http.Request) error { return ok(w, []any{}) }
+
+func notInstalled(_ http.ResponseWriter, r *http.Request) error {
+	return status(http.StatusNotFound, "plugin %q not found", strings.TrimSuffix(r.PathValue("rest"), "/json"))
 }

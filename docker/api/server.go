@@ -11,10 +11,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"path"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/shoalnet/shoal/client"
 )
@@ -24,6 +26,10 @@ const (
 	maxVersion = "1.47"
 	minVersion = "1.24"
 )
+
+// engineVersion is what tools compare: the last Docker whose API is maxVersion. The part "Shoal" of docker version
+// has Shoal's own version.
+const engineVersion = "27.5.1+shoal"
 
 // maxBody is more than any request needs: a secret or config of 1 MB in base64, and a spec.
 const maxBody = 4 << 20
@@ -37,6 +43,7 @@ type Server struct {
 	execs   execs
 
 	registries registries
+	alone      sync.Mutex // held while a node in no cluster gets ready for containers
 }
 
 // New makes a server that asks the agent behind c.
@@ -59,7 +66,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Api-Version", maxVersion)
 	h.Set("Ostype", "linux")
 	h.Set("Docker-Experimental", "false")
-	h.Set("Server", "Docker/"+s.version+" (linux)")
+	h.Set("Server", "Docker/"+engineVersion+" (linux)")
 	if m := versionRE.FindStringSubmatch(r.URL.Path); m != nil {
 		if err := checkVersion(m[1], m[2]); err != nil {
 			s.fail(w, r, err)
@@ -73,7 +80,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, status(http.StatusNotFound, "page not found"))
 		return
 	}
-	if !strings.HasSuffix(r.URL.Path, "/archive") && r.URL.Path != "/images/load" { // which are streams
+	if p := r.URL.Path; strings.HasSuffix(p, "/archive") || p == "/images/load" || p == "/images/create" {
+		r.PostForm = url.Values{} // the body is a stream, whatever its type says
+	} else {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 	}
 	s.mux.ServeHTTP(w, r)

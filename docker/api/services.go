@@ -9,7 +9,6 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -208,9 +207,6 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 	case "", "none":
 		if req.Spec, warnings, err = s.changed(r, v); err != nil {
 			return err
-		}
-		if proto.Equal(req.Spec, v.Spec) { // a stack that is deployed again
-			return ok(w, swarm.ServiceUpdateResponse{Warnings: warnings})
 		}
 	default:
 		return status(http.StatusBadRequest, "unrecognized rollback option %s", back)

@@ -111,7 +111,11 @@ func TestServiceUpdate(t *testing.T) {
 	type options = *moby.ServiceUpdateOptions
 	first := n.service("web")
 	n.succeeds(http.StatusOK, update(func(options) {}))
-	sameJSON(t, "after an update without a change", n.service("web"), first)
+	same := n.service("web") // as on a swarm, which updaters count on
+	sameJSON(t, "after an update without a change", []any{same.Spec, same.PreviousSpec}, []any{first.Spec, first.Spec})
+	if same.Version.Index <= first.Version.Index {
+		t.Errorf("an update left the version at %d", same.Version.Index)
+	}
 
 	n.succeeds(http.StatusOK, update(func(o options) { o.Spec.TaskTemplate.ContainerSpec.Image = "box:2" }))
 	var second swarm.Service

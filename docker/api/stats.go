@@ -22,7 +22,7 @@ func (s *Server) containerStats(w http.ResponseWriter, r *http.Request) error {
 	}
 	stream := r.FormValue("stream") == "" || flag(r, "stream")
 	w.Header().Set("Content-Type", "application/json")
-	if client.Ended(t) && !stream {
+	if !t.Runs() && !stream {
 		_, err := w.Write(compact(container.StatsResponse{ID: t.Id, Name: "/" + t.Name}))
 		return err
 	}
@@ -68,7 +68,10 @@ func usage(t *shoalv1.StatsResponse_Task, since time.Duration) container.StatsRe
 	if t.MemoryLimit == 0 {
 		out.MemoryStats.Limit = t.NodeMemory
 	}
-	out.CPUStats = container.CPUStats{OnlineCPUs: max(t.NodeCpus, 1), SystemUsage: uint64(since.Nanoseconds()) * uint64(max(t.NodeCpus, 1))}
+	out.CPUStats = container.CPUStats{OnlineCPUs: max(t.NodeCpus, 1), SystemUsage: t.GetNodeCpuNs()}
+	if t.GetNodeCpuNs() == 0 { // a node of an older version
+		out.CPUStats.SystemUsage = uint64(since.Nanoseconds()) * uint64(out.CPUStats.OnlineCPUs)
+	}
 	out.CPUStats.CPUUsage.TotalUsage = t.GetCpuNs()
 	return out
 }

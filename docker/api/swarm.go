@@ -6,7 +6,9 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -39,10 +41,10 @@ func (s *Server) swarmInspect(w http.ResponseWriter, r *http.Request) error {
 
 // cluster is what all clients of managers may know of a cluster.
 func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.ClusterInfo, error) {
-	limit := int64(5)
-	out := swarm.ClusterInfo{ID: m.Cluster, Spec: swarm.Spec{Annotations: swarm.Annotations{Name: "default", Labels: map[string]string{}}, Orchestration: swarm.OrchestrationConfig{TaskHistoryRetentionLimit: &limit},
-		Dispatcher: swarm.DispatcherConfig{HeartbeatPeriod: 5 * time.Second}, Raft: swarm.RaftConfig{SnapshotInterval: 10000, ElectionTick: 10, HeartbeatTick: 1},
-		CAConfig: swarm.CAConfig{NodeCertExpiry: time.Duration(m.CertificateEndMs-m.CertificateFromMs) * time.Millisecond}}}
+	out := swarm.ClusterInfo{ID: m.GetCluster(), Spec: defaultSpec()}
+	if err := s.withSettings(ctx, m, &out); err != nil {
+		return out, err
+	}
 	ca, err := s.c.Control.ShowCA(ctx, connect.NewRequest(&shoalv1.ShowCARequest{}))
 	if err != nil {
 		return out, err
@@ -50,7 +52,9 @@ func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.Cl
 	out.TLSInfo = tlsInfo(ca.Msg.Root)
 	out.RootRotationInProgress = ca.Msg.Old != nil
 	out.CreatedAt = time.UnixMilli(ca.Msg.Root.GetCreatedMs()).UTC()
-	out.UpdatedAt = out.CreatedAt
+	if out.UpdatedAt.IsZero() {
+		out.UpdatedAt = out.CreatedAt
+	}
 	key, err := s.c.Control.UnlockKey(ctx, connect.NewRequest(&shoalv1.UnlockKeyRequest{}))
 	if err != nil {
 		return out, err
@@ -73,10 +77,12 @@ func (s *Server) swarmInit(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	if in.DataPathAddr != "" {
-		return status(http.StatusNotImplemented, "--data-path-addr is not supported here: omit it")
+	if err := refuseCA(in.Spec); err != nil {
+		return err
 	}
 	req := &shoalv1.InitRequest{AdvertiseAddr: in.AdvertiseAddr, SubnetSize: int32(min(in.SubnetSize, 64)), DataPathPort: int32(min(in.DataPathPort, 1<<16)), Autolock: in.AutoLockManagers || in.Spec.EncryptionConfig.AutoLockManagers, ForceNewCluster: in.ForceNewCluster}
+	req.DataPathAddr = in.DataPathAddr
+	req.AdvertiseAddr, req.ListenAddr, req.ControlPort = controlAddrs(in.AdvertiseAddr, in.ListenAddr)
 	for _, p := range in.DefaultAddrPool {
 		req.AddressPools = append(req.AddressPools, p.String())
 	}
@@ -89,7 +95,24 @@ func (s *Server) swarmInit(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
+	if err := s.firstSettings(r.Context(), resp.Msg.GetNode().GetId(), in.Spec); err != nil {
+		return err
+	}
 	return ok(w, resp.Msg.Node.GetId())
+}
+
+// controlAddrs takes the ports off the addresses of init and join, and returns the control port that they ask for.
+// Clients send Docker's default port whether or not a user has asked for it, so that one stands for the agent's.
+func controlAddrs(advertise, listen string) (_, _ string, port int32) {
+	for _, addr := range []*string{&listen, &advertise} {
+		host, text, err := net.SplitHostPort(*addr)
+		if n, bad := strconv.ParseUint(text, 10, 16); err == nil && bad == nil {
+			if *addr = host; n != 2377 {
+				port = int32(n)
+			}
+		}
+	}
+	return advertise, listen, port
 }
 
 // already gives a node that is in a cluster Docker's status and words, which tools look for.
@@ -112,14 +135,14 @@ func (s *Server) swarmJoin(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case len(in.RemoteAddrs) == 0:
 		return status(http.StatusBadRequest, "at least 1 RemoteAddr is required to join")
-	case in.DataPathAddr != "":
-		return status(http.StatusNotImplemented, "--data-path-addr is not supported here: omit it")
 	case in.Availability != "" && in.Availability != swarm.NodeAvailabilityActive:
 		return status(http.StatusNotImplemented, "joining with an availability is not supported: join, then change it with 'docker node update'")
 	}
 	var errs []error
 	for _, remote := range in.RemoteAddrs {
-		_, err := s.c.Local.Join(r.Context(), connect.NewRequest(&shoalv1.JoinRequest{Remote: remote, AdvertiseAddr: in.AdvertiseAddr, Token: in.JoinToken}))
+		req := &shoalv1.JoinRequest{Remote: remote, Token: in.JoinToken, DataPathAddr: in.DataPathAddr}
+		req.AdvertiseAddr, req.ListenAddr, req.ControlPort = controlAddrs(in.AdvertiseAddr, in.ListenAddr)
+		_, err := s.c.Local.Join(r.Context(), connect.NewRequest(req))
 		if err == nil {
 			w.WriteHeader(http.StatusOK)
 			return nil
@@ -133,39 +156,11 @@ func (s *Server) swarmJoin(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) swarmLeave(w http.ResponseWriter, r *http.Request) error {
+	if m, err := s.info(r.Context()); err == nil && m.GetCluster() == "" { // and so its own containers stay
+		return status(http.StatusServiceUnavailable, "This node is not part of a swarm")
+	}
 	if _, err := s.c.Local.Leave(r.Context(), connect.NewRequest(&shoalv1.LeaveRequest{Force: flag(r, "force")})); err != nil {
 		return already(err)
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
-}
-
-// swarmUpdate replaces tokens and the unlock key. What else it may change is fixed.
-func (s *Server) swarmUpdate(w http.ResponseWriter, r *http.Request) error {
-	var in swarm.Spec
-	if err := decode(r, &in); err != nil {
-		return err
-	}
-	if in.CAConfig.ForceRotate > 0 { // it is 0 in all that this API answers
-		return status(http.StatusNotImplemented, "replacing the root certificate is not supported: use 'shoal ca rotate'")
-	}
-	done := false
-	for param, role := range map[string]string{"rotateWorkerToken": spec.RoleWorker, "rotateManagerToken": spec.RoleManager} {
-		if flag(r, param) {
-			if _, err := s.c.Control.RotateToken(r.Context(), connect.NewRequest(&shoalv1.RotateTokenRequest{Role: role})); err != nil {
-				return err
-			}
-			done = true
-		}
-	}
-	if flag(r, "rotateManagerUnlockKey") {
-		if _, err := s.c.Control.UnlockKey(r.Context(), connect.NewRequest(&shoalv1.UnlockKeyRequest{Rotate: true})); err != nil {
-			return err
-		}
-		done = true
-	}
-	if !done {
-		return status(http.StatusNotImplemented, "changing the settings of a swarm is not supported: they can only be set by 'init'")
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -12,19 +13,23 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"golang.org/x/sys/unix"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/registryauth"
+	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // state is this node's part in a cluster, in Docker's words.
 func localState(m *shoalv1.InfoResponse) swarm.LocalNodeState {
 	switch {
-	case m.Cluster == "":
+	case m.GetCluster() == "":
 		return swarm.LocalNodeStateInactive
 	case m.Locked:
 		return swarm.LocalNodeStateLocked
@@ -46,25 +51,74 @@ func isManager(m *shoalv1.InfoResponse) bool {
 	return localState(m) == swarm.LocalNodeStateActive && m.Node.GetRole() == spec.RoleManager
 }
 
-// managers refuses what only a manager answers, in Docker's words.
+// controls reports whether the node can change containers and networks by the managers' own calls.
+func controls(m *shoalv1.InfoResponse) bool { return isManager(m) || m.GetSolo() }
+
+// managers refuses what only a manager answers.
 func (s *Server) managers(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		m, err := s.info(r.Context())
-		switch {
-		case err != nil:
+		if err := s.needManager(r.Context()); err != nil {
 			return err
-		case isManager(m):
-			return h(w, r)
-		case localState(m) == swarm.LocalNodeStateInactive:
-			return status(http.StatusServiceUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
-		case localState(m) == swarm.LocalNodeStateLocked:
-			return status(http.StatusServiceUnavailable, `Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.`)
 		}
-		if r.URL.Path == "/containers/create" { // which a worker of a swarm has a part of its own for
-			return status(http.StatusServiceUnavailable, "This node is not a swarm manager. A manager creates Shoal's containers, also those of 'docker run': run this command on a manager node, or 'shoal run --node %s' there for a container on this node.", m.Node.GetName())
-		}
-		return status(http.StatusServiceUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
+		return h(w, r)
 	}
+}
+
+// needManager returns an error in Docker's words, unless this node is a manager.
+func (s *Server) needManager(ctx context.Context) error {
+	m, err := s.info(ctx)
+	switch {
+	case err != nil || isManager(m):
+		return err
+	case localState(m) == swarm.LocalNodeStateInactive:
+		return status(http.StatusServiceUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
+	case localState(m) == swarm.LocalNodeStateLocked:
+		return status(http.StatusServiceUnavailable, `Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.`)
+	}
+	return status(http.StatusServiceUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
+}
+
+// ownCluster returns this node once it can create containers and networks. A node in no cluster gets ready for that.
+func (s *Server) ownCluster(ctx context.Context) (*shoalv1.InfoResponse, error) {
+	for end := time.Now().Add(showTime); ; {
+		m, err := s.info(ctx)
+		switch state := localState(m); {
+		case err != nil:
+			return nil, err
+		case controls(m) && (m.GetClusterLevel() > 0 || time.Now().After(end)): // it has its first assignment
+			return m, nil
+		case state == swarm.LocalNodeStateInactive && !m.GetSolo():
+			s.alone.Lock()
+			_, err = s.c.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{Solo: true}))
+			s.alone.Unlock()
+		case state == swarm.LocalNodeStateActive && !isManager(m):
+			err = status(http.StatusServiceUnavailable, "This node is not a swarm manager. A manager creates Shoal's "+
+				"containers and networks, also those of 'docker run': run this command on a manager node, or "+
+				"'shoal run --node %s' there for a container on this node.", m.GetNode().GetName())
+		case state == swarm.LocalNodeStateLocked || time.Now().After(end):
+			err = s.needManager(ctx)
+		}
+		if err != nil || !sleep.For(ctx, firstLook) {
+			return nil, cmp.Or(err, ctx.Err())
+		}
+	}
+}
+
+// login tries a login at its registry. The client keeps it.
+func (s *Server) login(w http.ResponseWriter, r *http.Request) error {
+	var in registryauth.Auth
+	if err := decode(r, &in); err != nil {
+		return err
+	}
+	req := &shoalv1.RegistryLoginRequest{Auth: registryauth.Encode(in)}
+	_, err := s.c.Node.RegistryLogin(r.Context(), connect.NewRequest(req))
+	if connect.CodeOf(err) == connect.CodeUnauthenticated {
+		return status(http.StatusUnauthorized, "%s", message(err))
+	}
+	if err != nil {
+		return err
+	}
+	return ok(w, registry.AuthResponse{Status: "Login Succeeded"})
 }
 
 func (s *Server) ping(w http.ResponseWriter, r *http.Request) error {
@@ -106,9 +160,10 @@ func osName() string {
 }
 
 func (s *Server) versionInfo(w http.ResponseWriter, _ *http.Request) error {
-	v := system.VersionResponse{Platform: system.PlatformInfo{Name: "Shoal"}, Version: s.version, APIVersion: maxVersion, MinAPIVersion: minVersion, Os: "linux", Arch: runtime.GOARCH, GoVersion: runtime.Version(), KernelVersion: kernelRelease()}
-	v.Components = []system.ComponentVersion{{Name: "Engine", Version: s.version, Details: map[string]string{"ApiVersion": maxVersion, "MinAPIVersion": minVersion, "Os": "linux", "Arch": runtime.GOARCH,
-		"GoVersion": v.GoVersion, "KernelVersion": v.KernelVersion, "Experimental": "false", "GitCommit": "", "BuildTime": ""}}}
+	v := system.VersionResponse{Platform: system.PlatformInfo{Name: "Shoal"}, Version: engineVersion, APIVersion: maxVersion, MinAPIVersion: minVersion, Os: "linux", Arch: runtime.GOARCH, GoVersion: runtime.Version(), KernelVersion: kernelRelease()}
+	v.Components = []system.ComponentVersion{{Name: "Engine", Version: engineVersion, Details: map[string]string{"ApiVersion": maxVersion, "MinAPIVersion": minVersion, "Os": "linux", "Arch": runtime.GOARCH,
+		"GoVersion": v.GoVersion, "KernelVersion": v.KernelVersion, "Experimental": "false", "GitCommit": "", "BuildTime": ""}},
+		{Name: "Shoal", Version: s.version}}
 	return ok(w, v)
 }
 
@@ -120,11 +175,12 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 	}
 	var si unix.Sysinfo_t
 	_ = unix.Sysinfo(&si)
-	out := system.Info{ID: m.Node.GetId(), Name: m.Node.GetName(), ServerVersion: s.version, DockerRootDir: m.DataDir, OSType: "linux", Architecture: docker.Arch(runtime.GOARCH), OperatingSystem: osName(), KernelVersion: kernelRelease(),
+	out := system.Info{ID: m.Node.GetId(), Name: m.Node.GetName(), ServerVersion: engineVersion, DockerRootDir: m.DataDir, OSType: "linux", Architecture: docker.Arch(runtime.GOARCH), OperatingSystem: osName(), KernelVersion: kernelRelease(),
 		NCPU: runtime.NumCPU(), MemTotal: int64(si.Totalram) * int64(si.Unit), Driver: "overlayfs", DriverStatus: [][2]string{}, LoggingDriver: "json-file", CgroupDriver: "cgroupfs", CgroupVersion: "1", SystemTime: time.Now().Format(time.RFC3339Nano),
 		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true, IPv4Forwarding: true, Labels: []string{}, Warnings: m.Problems, DefaultRuntime: "runc",
 		Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}}, IndexServerAddress: "https://index.docker.io/v1/", SecurityOptions: []string{"name=seccomp,profile=builtin"},
-		Plugins: system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "none", "overlay"}, Log: []string{"json-file", "local"}}}
+		Plugins: system.PluginsInfo{Volume: append([]string{"local"}, m.GetVolumePlugins()...),
+			Network: networkDrivers, Log: spec.LogDrivers()}}
 	if strings.Contains(m.Limits, "v2") {
 		out.CgroupVersion = "2"
 	}
@@ -132,23 +188,20 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 		out.Labels = append(out.Labels, k+"="+v)
 	}
 	slices.Sort(out.Labels)
-	if ts, err := s.c.Node.Tasks(ctx, connect.NewRequest(&shoalv1.TasksRequest{})); err == nil {
-		for _, t := range ts.Msg.Tasks {
-			out.Containers++
-			switch docker.ContainerState(t) {
-			case "running":
-				out.ContainersRunning++
-			case "paused":
-				out.ContainersPaused++
-			default:
-				out.ContainersStopped++
-			}
+	own, _ := s.local(ctx, "", "")
+	for _, c := range own {
+		out.Containers++
+		switch {
+		case c.Status() == container.StatePaused:
+			out.ContainersPaused++
+		case c.Active():
+			out.ContainersRunning++
+		default:
+			out.ContainersStopped++
 		}
 	}
 	if m.ContainersOk {
-		if is, err := s.c.Node.ImageList(ctx, connect.NewRequest(&shoalv1.ImageListRequest{})); err == nil {
-			out.Images = len(is.Msg.Images)
-		}
+		out.Images = len(s.lazyImages(ctx)())
 	}
 	out.Swarm = swarm.Info{NodeAddr: m.Node.GetAddr(), LocalNodeState: localState(m), ControlAvailable: isManager(m), Error: strings.Join(m.Problems, "; ")}
 	if m.Cluster != "" {
@@ -160,7 +213,7 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 		if nodes, _, err := s.c.Nodes(ctx); err == nil {
 			out.Swarm.Nodes = len(nodes)
 			if c, err := s.cluster(ctx, m); err == nil {
-				out.Swarm.Cluster = &c
+				out.Swarm.Cluster, out.Warnings = &c, append(slices.Clone(out.Warnings), withoutEffect(c.Spec)...)
 			}
 			for _, n := range nodes {
 				if n.Role == spec.RoleManager {
@@ -172,6 +225,9 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 	}
 	return ok(w, out)
 }
+
+// networkDrivers are those that every node has.
+var networkDrivers = []string{"bridge", "host", "none", "overlay"}
 
 func hostPort(n *shoalv1.NodeInfo) string {
 	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))

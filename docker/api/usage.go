@@ -5,20 +5,16 @@ import (
 	"net/http"
 	"path/filepath"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/volume"
-
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/docker"
 )
 
 // diskUsage tells what images, containers and volumes of this node take, as versions of the
 // API before 1.52 have it.
 func (s *Server) diskUsage(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	images, err := s.c.Node.ImageList(ctx, connect.NewRequest(&shoalv1.ImageListRequest{}))
+	images, err := s.images(ctx)
 	if err != nil {
 		return err
 	}
@@ -30,17 +26,16 @@ func (s *Server) diskUsage(w http.ResponseWriter, r *http.Request) error {
 		BuildCache []any
 	}
 	out.Images, out.Containers, out.Volumes, out.BuildCache = []image.Summary{}, []container.Summary{}, []volume.Volume{}, []any{}
-	for _, i := range images.Msg.Images {
-		out.Images = append(out.Images, imageOf(i))
-		out.LayersSize += max(i.Size, 0)
+	for _, i := range images {
+		out.Images = append(out.Images, i.summary())
+		out.LayersSize += max(i.first.GetSize(), 0)
 	}
-	tasks, err := s.here(ctx, true)
+	all, nets, err := s.here(ctx, true)
 	if err != nil {
 		return err
 	}
-	services, nets := s.names(ctx)
-	for _, t := range tasks {
-		if d, err := docker.ContainerSummary(t, services, nets); err == nil {
+	for _, c := range all {
+		if d, ok := s.summary(c, nets, func() imageSet { return images }); ok {
 			out.Containers = append(out.Containers, d)
 		}
 	}
@@ -50,7 +45,10 @@ func (s *Server) diskUsage(w http.ResponseWriter, r *http.Request) error {
 	}
 	for _, v := range volumes {
 		d := volumeOf(v)
-		d.UsageData = &volume.UsageData{RefCount: int64(len(v.InUse)), Size: sizeOf(v.Path)}
+		d.UsageData = &volume.UsageData{RefCount: int64(len(v.InUse)), Size: -1}
+		if v.GetDriver() == "" {
+			d.UsageData.Size = sizeOf(v.GetPath())
+		}
 		out.Volumes = append(out.Volumes, d)
 	}
 	return ok(w, out)

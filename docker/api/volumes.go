@@ -1,8 +1,10 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/volume"
@@ -20,7 +22,14 @@ func volumeOf(v *shoalv1.Volume) volume.Volume {
 	if options == nil {
 		options = map[string]string{}
 	}
-	return volume.Volume{Name: v.Name, Driver: "local", Scope: "local", Mountpoint: v.Path, CreatedAt: docker.Time(v.CreatedMs), Labels: labels, Options: options}
+	scope := "local"
+	if v.GetGlobal() {
+		scope = "global"
+	}
+	return volume.Volume{
+		Name: v.GetName(), Driver: cmp.Or(v.GetDriver(), "local"), Scope: scope, Mountpoint: v.GetPath(),
+		CreatedAt: docker.Time(v.GetCreatedMs()), Labels: labels, Options: options,
+	}
 }
 
 func (s *Server) volumes(r *http.Request) ([]*shoalv1.Volume, error) {
@@ -36,14 +45,17 @@ func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	list, err := s.volumes(r)
+	if err := f.checkFlags("dangling"); err != nil {
+		return err
+	}
+	resp, err := s.c.Node.VolumeList(r.Context(), connect.NewRequest(&shoalv1.VolumeListRequest{}))
 	if err != nil {
 		return err
 	}
-	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: []string{}}
-	for _, v := range list {
+	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: append([]string{}, resp.Msg.GetWarnings()...)}
+	for _, v := range resp.Msg.GetVolumes() {
 		dangling, whether := f.flag("dangling")
-		if f.part("name", v.Name) && f.is("driver", "local") && f.labels("label", v.Labels) && (!whether || dangling == (len(v.InUse) == 0)) {
+		if f.part("name", v.Name) && f.is("driver", volumeOf(v).Driver) && f.labels("label", v.Labels) && (!whether || dangling == (len(v.InUse) == 0)) {
 			out.Volumes = append(out.Volumes, volumeOf(v))
 		}
 	}
@@ -68,10 +80,12 @@ func (s *Server) volumeCreate(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	if in.Driver != "" && in.Driver != "local" {
-		return status(http.StatusNotImplemented, "volume driver %s is not supported: use local", in.Driver)
+	if in.ClusterVolumeSpec != nil {
+		return status(http.StatusNotImplemented, "cluster volumes (CSI) are not supported: use a volume plugin")
 	}
-	resp, err := s.c.Node.VolumeCreate(r.Context(), connect.NewRequest(&shoalv1.VolumeCreateRequest{Name: in.Name, Labels: in.Labels, Options: in.DriverOpts}))
+	resp, err := s.c.Node.VolumeCreate(r.Context(), connect.NewRequest(&shoalv1.VolumeCreateRequest{
+		Name: in.Name, Labels: in.Labels, Options: in.DriverOpts, Driver: in.Driver,
+	}))
 	if err != nil {
 		return err
 	}
@@ -82,6 +96,9 @@ func (s *Server) volumeRemove(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
 	if _, err := s.c.Node.VolumeRemove(r.Context(), connect.NewRequest(&shoalv1.VolumeRemoveRequest{Name: name, Force: flag(r, "force")})); err != nil {
 		if code, text := statusOf(err); code == http.StatusBadRequest { // in use
+			if strings.Contains(text, " is used by ") { // tools look for Docker's words
+				text = "remove " + name + ": volume is in use - " + text
+			}
 			return status(http.StatusConflict, "%s", text)
 		}
 		return absent(err, "get %s: no such volume", name)
@@ -94,6 +111,9 @@ func (s *Server) volumeRemove(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 	f, err := parseFilters(r, "all", "label", "label!")
 	if err != nil {
+		return err
+	}
+	if err := f.checkFlags("all"); err != nil {
 		return err
 	}
 	all, given := f.flag("all")
@@ -109,6 +129,10 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 		if len(v.InUse) > 0 || !all && !v.Anonymous || !f.labels("label", v.Labels) || len(f["label!"]) > 0 && f.labels("label!", v.Labels) {
 			continue
 		}
+		if v.GetDriver() != "" || len(v.GetOptions()) > 0 { // as in Docker: other machines may use its files
+			continue
+		}
+		size := sizeOf(v.GetPath())
 		if _, err := s.c.Node.VolumeRemove(r.Context(), connect.NewRequest(&shoalv1.VolumeRemoveRequest{Name: v.Name})); err != nil {
 			if code, _ := statusOf(err); code != http.StatusBadRequest && code != http.StatusNotFound { // it is in use, or gone by now
 				return err
@@ -116,6 +140,8 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		out.VolumesDeleted = append(out.VolumesDeleted, v.Name)
+		out.SpaceReclaimed += uint64(max(size, 0))
 	}
+	s.recordPrune(r.Context(), "volume", out.SpaceReclaimed)
 	return ok(w, out)
 }

@@ -98,7 +98,8 @@ var kernel = []string{"./lab", "./internal/nl", "./overlay/vxlan", "./vip/intern
 
 // agentShared are the packages below agent/internal that every part may import.
 var agentShared = []string{
-	"apierr", "assignment", "checksum", "disk", "doctor", "identity", "listen", "metrics", "ownnet", "usage", "wake",
+	"apierr", "assignment", "checksum", "disk", "doctor", "identity", "journal", "listen", "metrics", "ownnet", "usage",
+	"wake",
 }
 
 // agentPart keeps a part of the agent from importing other parts than the shared ones and those named.

@@ -149,6 +149,7 @@ type base struct {
 	manifest ocispec.Manifest
 	config   map[string]json.RawMessage
 	diffs    []digest.Digest
+	digest   string
 	login    bool // it was pulled with a login
 }
 
@@ -179,7 +180,7 @@ func (e *Executor) baseOf(ctx context.Context, c *client.Client, id, parent stri
 		if err != nil || identity.ChainID(diffs).String() != parent {
 			continue
 		}
-		b := &base{diffs: diffs, login: i.Labels()[labelLogin] != ""}
+		b := &base{diffs: diffs, digest: i.Target().Digest.String(), login: i.Labels()[labelLogin] != ""}
 		if b.manifest, err = images.Manifest(ctx, c.ContentStore(), i.Target(), platforms.Default()); err != nil {
 			continue
 		}
@@ -267,6 +268,7 @@ func (e *Executor) Commit(ctx context.Context, id string, s runtime.CommitSpec) 
 		name = "docker.io/library/commit@" + md.Digest.String()
 	}
 	i := images.Image{Name: name, Target: md, Labels: e.imageLabels("commit", b.login), CreatedAt: now}
+	i.Labels[labelParent] = b.digest
 	if err := client.NewImage(c, i).Unpack(ctx, e.cfg.Snapshotter); err != nil {
 		return "", fmt.Errorf("unpack the new image: %w", e.unavailable(err))
 	}

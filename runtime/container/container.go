@@ -86,6 +86,7 @@ const (
 	labelUsed     = "net.shoal.used"    // of an image: when a task last began, Unix seconds
 	labelSince    = "net.shoal.since"   // of an image: when it was loaded or pulled, Unix milliseconds
 	labelLogin    = "net.shoal.login"   // of an image: "true" if it was pulled with a login
+	labelParent   = "net.shoal.parent"  // of an image: the digest of the one that it was committed from
 	labelVolumes  = "net.shoal.volumes" // of a container: names of the volumes in it, by commas
 	labelKeep     = "net.shoal.keep"    // of a container: its files stay when its program has ended
 )
@@ -391,12 +392,8 @@ func (e *Executor) start(ctx context.Context, b runtime.Box) (_ int, err error) 
 			}
 		}
 	}()
-	ok, err := img.IsUnpacked(ctx, e.cfg.Snapshotter)
-	if err == nil && !ok {
-		err = img.Unpack(ctx, e.cfg.Snapshotter)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("unpack it: %w", err)
+	if err := e.unpack(ctx, img); err != nil {
+		return 0, err
 	}
 	// To fill a volume may take longer than all else.
 	fctx, fcancel := extend(caller, ctx, fillTimeout)
@@ -653,7 +650,7 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 		return fmt.Errorf("remove the file system of task %s: %w", id, e.unavailable(err))
 	}
 	for _, name := range anonymous {
-		if v, err := e.cfg.Volumes.Get(name); err == nil && v.Anonymous {
+		if v, err := e.cfg.Volumes.Get(name); err == nil && v.Anonymous && !v.Kept {
 			// Another container may have it too ('run --volumes-from'): the last one removes it.
 			err := e.cfg.Volumes.RemoveUnused(ctx, name, e.users(name))
 			if err != nil && !errors.Is(err, volume.ErrNotFound) && !errors.Is(err, volume.ErrInUse) {

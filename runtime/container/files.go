@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/containerd/continuity/fs"
 	"github.com/containerd/errdefs"
 
 	"github.com/shoalnet/shoal/runtime"
@@ -57,10 +60,12 @@ func (e *Executor) Files(ctx context.Context, b runtime.Box, do func(ctx context
 			return nil
 		}
 		defer release()
-		if did = mount.All(over, root); did == nil {
+		done, err := mountBelow(root, over)
+		if did = err; did == nil {
+			_ = makePlace(root, b.Spec.Dir, true) // as the start does, which reports a failure
 			did = do(ctx, root)
 		}
-		return mount.UnmountMounts(over, root, 0)
+		return mount.UnmountMounts(done, root, 0)
 	})
 	if err != nil {
 		err = fmt.Errorf("can't mount the files of the task: %w", err)
@@ -69,6 +74,36 @@ func (e *Executor) Files(ctx context.Context, b runtime.Box, do func(ctx context
 		did = cause
 	}
 	return errors.Join(did, err)
+}
+
+// mountBelow mounts one after the other, and returns those that it has mounted. It makes their places, which a
+// container lacks before its first start.
+func mountBelow(root string, all []mount.Mount) ([]mount.Mount, error) {
+	for i, m := range all {
+		source, err := os.Stat(m.Source)
+		if err = makePlace(root, m.Target, err != nil || source.IsDir()); err == nil {
+			err = m.Mount(root)
+		}
+		if err != nil {
+			return all[:i], err
+		}
+	}
+	return all, nil
+}
+
+// makePlace makes a directory or an empty file among a container's files, unless something is there.
+func makePlace(root, path string, dir bool) error {
+	at, err := fs.RootPath(root, path)
+	if _, missing := os.Lstat(at); err != nil || missing == nil {
+		return err
+	}
+	if dir {
+		return os.MkdirAll(at, 0o755)
+	}
+	if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(at, nil, 0o644)
 }
 
 // mountsAgain returns what a container had mounted that still is there, but for Shoal's own

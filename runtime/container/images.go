@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -376,9 +377,10 @@ func (e *Executor) Images(ctx context.Context) ([]runtime.Image, error) {
 		} else {
 			img.Damaged = true
 		}
-		if s, err := i.Spec(ctx); err == nil && s.Created != nil {
-			img.Created = *s.Created
+		if s, err := i.Spec(ctx); err == nil {
+			img.Created, img.Labels = *cmp.Or(s.Created, &img.Created), s.Config.Labels
 		}
+		img.Parent = i.Labels()[labelParent]
 		out = append(out, img)
 	}
 	slices.SortFunc(out, func(a, b runtime.Image) int { return strings.Compare(a.Ref, b.Ref) })

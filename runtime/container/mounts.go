@@ -151,20 +151,19 @@ func (e *Executor) volume(ctx context.Context, m *mounted, p *place, id, image s
 		return errors.New("this node doesn't support volumes")
 	}
 	want := volume.Volume{Name: p.user.VolumeName(id), Labels: p.user.Labels, Options: p.user.DriverOpts}
+	want.Plugin = spec.VolumePlugin(p.user.Driver)
 	if p.user.Source == "" {
 		want.Task = id
 	}
 	var fill volume.Filler
 	if image != "" && !p.user.NoCopy && p.user.Subpath == "" {
-		fill = func(ctx context.Context, to string) (bool, error) {
-			from, err := fs.RootPath(image, p.Destination)
-			if err != nil {
-				return false, err
-			}
-			if fi, err := os.Stat(from); errors.Is(err, os.ErrNotExist) || err == nil && !fi.IsDir() {
-				return false, nil
-			}
-			return true, volume.Copy(ctx, from, to)
+		from, err := fs.RootPath(image, p.Destination)
+		if err != nil {
+			return err
+		}
+		// Without a filler, nothing is written to a volume, which may be on another's server.
+		if fi, err := os.Stat(from); !errors.Is(err, os.ErrNotExist) && (err != nil || fi.IsDir()) {
+			fill = func(ctx context.Context, to string) (bool, error) { return true, volume.Copy(ctx, from, to) }
 		}
 	}
 	v, release, err := e.cfg.Volumes.Use(ctx, want, fill)
@@ -184,7 +183,7 @@ func (e *Executor) volume(ctx context.Context, m *mounted, p *place, id, image s
 		as.Source = from
 		return bound(p, as)
 	}
-	if spec.VolumeBind(v.Options) {
+	if v.Binds() {
 		opts := strings.Split(v.Options["o"], ",")
 		as.ReadOnly = as.ReadOnly || slices.Contains(opts, "ro")
 		return e.bind(p, as)

@@ -130,6 +130,15 @@ func (e *Executor) resolver(ctx context.Context, name, auth string, got *transfe
 
 // resolverWith is resolver with a tracker of what is sent to registries.
 func (e *Executor) resolverWith(ctx context.Context, name, auth string, got *transfer, sent docker.StatusTracker) (remotes.Resolver, error) {
+	hosts, err := e.hosts(ctx, name, auth, got)
+	if err != nil {
+		return nil, err
+	}
+	return docker.NewResolver(docker.ResolverOptions{Hosts: hosts, Tracker: sent}), nil
+}
+
+// hosts returns the servers to ask for an image, with the node's settings for each.
+func (e *Executor) hosts(ctx context.Context, name, auth string, got *transfer) (docker.RegistryHosts, error) {
 	a, err := decodeAuth(auth)
 	if err != nil {
 		return nil, err
@@ -216,7 +225,7 @@ func (e *Executor) resolverWith(ctx context.Context, name, auth string, got *tra
 		}
 		return out, err
 	}
-	return docker.NewResolver(docker.ResolverOptions{Hosts: hosts, Tracker: sent}), nil
+	return hosts, nil
 }
 
 // registryHost makes the names of one registry equal.

@@ -31,7 +31,10 @@ func (e *Executor) TagImage(ctx context.Context, ref, name string) error {
 		return nil
 	}
 	i.Name = to
-	i.Labels = e.imageLabels("tag", i.Labels[labelLogin] != "")
+	parent := i.Labels[labelParent]
+	if i.Labels = e.imageLabels("tag", i.Labels[labelLogin] != ""); parent != "" {
+		i.Labels[labelParent] = parent
+	}
 	_, err = c.ImageService().Create(ctx, i)
 	if errdefs.IsAlreadyExists(err) {
 		_, err = c.ImageService().Update(ctx, i)

@@ -213,6 +213,7 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 		}
 		return nil, err
 	}
+	ctx, detach := context.WithCancelCause(ctx)
 	a := &attachment{r: r, id: id, x: x, done: make(chan struct{})}
 	var in *os.File
 	if len(files) > 2 {
@@ -233,7 +234,7 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 		r.mu.Lock()
 		mine := e.attached == nth
 		r.mu.Unlock()
-		if in == nil || a.tty != nil || !mine {
+		if in == nil || a.tty != nil || !mine || s.KeepInput {
 			return
 		}
 		_, _, _ = r.call(id, request{Op: "close-input"}, callTimeout)
@@ -257,6 +258,9 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 			if s.Stdin != nil && t.Spec.Stdin {
 				_, err = io.Copy(in, s.Stdin)
 				endInput(s.Stdin)
+				if s.KeepInput && err == nil {
+					detach(runtime.ErrDetached)
+				}
 			}
 			if a.tty == nil {
 				in.Close()
@@ -299,6 +303,7 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 		stop()
 		stopToo()
 		hangUp()
+		detach(nil)
 	})
 	return a, nil
 }
@@ -317,7 +322,7 @@ func (r *Runtime) outcome(ctx context.Context, e *entry) (int, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return 0, ctx.Err()
+			return 0, context.Cause(ctx)
 		case <-r.ctx.Done():
 			return 0, runtime.ErrClosing
 		case <-time.After(5 * time.Millisecond):

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/runtime/process/internal/logsend"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -24,6 +25,10 @@ type logWriter struct {
 	tell func(error) // why lines are being lost, nil: they are kept again
 	most int64       // bytes of a file
 	keep int         // files
+
+	none   bool            // no line is kept
+	sender *logsend.Sender // also gets each line
+
 	mu   sync.Mutex
 	f    *os.File // nil: it can't be opened now
 	buf  []byte   // whole lines, not written yet
@@ -66,6 +71,10 @@ func appendLine(b []byte, kind byte, line []byte) []byte {
 }
 
 func (l *logWriter) write(stderr bool, line []byte, flush bool) {
+	if l.none {
+		return
+	}
+	l.sender.Add(stderr, line)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	kind := byte('o')

@@ -213,7 +213,15 @@ func (r *Runtime) startShim(ctx context.Context, t runtime.Task) (rd ready, p *o
 	cmd := exec.Command(r.cfg.Exe[0], args...)
 	cmd.Dir = "/"
 	cmd.Stderr = errLog
-	cmd.ExtraFiles = []*os.File{pw}
+	more, err := shimFiles(t)
+	if err != nil {
+		_ = pw.Close()
+		return rd, nil, err
+	}
+	for _, f := range more {
+		defer func() { _ = f.Close() }()
+	}
+	cmd.ExtraFiles = append([]*os.File{pw}, more...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	// A child is born in the namespace of the thread that forks it.
 	err = nl.Do(t.Network(), cmd.Start)

@@ -166,6 +166,9 @@ func shimMain(args []string) int {
 		return fail(err)
 	}
 	s.status = runtime.Status{ID: s.task.ID, Name: s.task.Name, State: runtime.Created, Sandbox: runtime.Sandbox{Netns: s.task.Netns, DNSPort: port}}
+	if err := s.startLogDriver(); err != nil {
+		return fail(err)
+	}
 	open := s.openInput
 	if s.task.Executor != "" {
 		open = s.openStreams
@@ -542,6 +545,7 @@ func (s *shim) finish(logs *sync.WaitGroup, code int, startErr string) {
 	s.out.close()
 	s.err.close()
 	s.log.flush()
+	s.log.sender.Flush(sendRest)
 	var final runtime.Status
 	s.mu.Lock()
 	final = s.status

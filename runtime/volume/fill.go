@@ -63,7 +63,7 @@ func (s *Store) fill(ctx context.Context, v Volume, fill Filler) error {
 // aside returns the directory that holds partDir and the others, for as long as nobody else
 // uses it; "" if there is nothing to do there.
 func (s *Store) aside(ctx context.Context, v Volume, write bool) (dir string, done func(), err error) {
-	if len(v.Options) == 0 {
+	if !v.Elsewhere() {
 		return s.path(v.Name), func() {}, nil
 	}
 	// Containers of other nodes may be about to fill it, too.

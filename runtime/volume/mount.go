@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
@@ -22,7 +23,13 @@ import (
 const dialTimeout = 10 * time.Second
 
 // isMounted tells whether something is mounted at a directory, without asking its server.
-func isMounted(dir string) (bool, error) { return mountinfo.Mounted(dir) }
+func isMounted(dir string) (bool, error) {
+	mounted, err := mountinfo.Mounted(dir)
+	if errors.Is(err, syscall.ENOTCONN) { // a file system in user space whose program has ended
+		return true, nil
+	}
+	return mounted, err
+}
 
 // unmount unmounts what is mounted at a directory. Containers that have it keep it.
 func unmount(dir string) error {
@@ -55,6 +62,9 @@ func removeAll(dir string) error {
 
 // mount mounts a volume that has options, if it isn't yet. The caller has its lock.
 func (s *Store) mount(ctx context.Context, v Volume) error {
+	if v.Plugin != "" {
+		return s.mountPlugin(ctx, v)
+	}
 	if len(v.Options) == 0 {
 		return nil
 	}
@@ -174,19 +184,24 @@ func hint(kind string, err error) string {
 
 // own refuses a volume that is a directory of the node with the agent's own files in it.
 func (s *Store) own(v Volume) error {
-	if !spec.VolumeBind(v.Options) {
+	if !v.Binds() {
 		return nil
 	}
-	dir, err := filepath.EvalSymlinks(v.Path)
+	return s.notOwn(v.Name, v.Path)
+}
+
+// notOwn refuses a volume's directory if the agent's own files are in it.
+func (s *Store) notOwn(name, path string) error {
+	dir, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return fmt.Errorf("volume %s: %w", v.Name, err)
+		return fmt.Errorf("volume %s: %w", name, err)
 	}
 	for _, h := range s.Hidden {
 		if real, err := filepath.EvalSymlinks(h); err == nil {
 			h = real
 		}
 		if below(dir, h) || below(h, dir) {
-			return fmt.Errorf("volume %s: %s holds files of the agent: copy a directory below it instead", v.Name, v.Path)
+			return fmt.Errorf("volume %s: %s holds files of the agent: copy a directory below it instead", name, path)
 		}
 	}
 	return nil

@@ -67,7 +67,7 @@ func (s *Store) ListNamed() (out []Named, err error) {
 
 // isEmpty reports whether a volume is known to have neither options nor files.
 func (s *Store) isEmpty(v Volume) bool {
-	if len(v.Options) > 0 {
+	if v.Elsewhere() {
 		return false
 	}
 	dir, err := os.Open(v.Path)

@@ -94,7 +94,7 @@ func (s *Store) Use(ctx context.Context, want Volume, fill Filler) (v Volume, re
 		return Volume{}, nil, err
 	}
 	defer s.unlock(want.Name, l)
-	v, made, err := s.CreateWith(want)
+	v, made, err := s.create(ctx, want)
 	if err != nil {
 		return Volume{}, nil, err
 	}
@@ -104,7 +104,7 @@ func (s *Store) Use(ctx context.Context, want Volume, fill Filler) (v Volume, re
 		}
 	}
 	if err != nil {
-		if made {
+		if made && v.Plugin == "" { // a plugin's volume may be older than its record
 			err = errors.Join(err, s.remove(v.Name))
 		}
 		return Volume{}, nil, err
@@ -120,6 +120,9 @@ func (s *Store) Open(ctx context.Context, name string) (v Volume, release func()
 		return Volume{}, nil, err
 	}
 	defer s.unlock(name, l)
+	if err := s.adopt(ctx, name); err != nil {
+		return Volume{}, nil, err
+	}
 	if v, err = s.Get(name); err != nil {
 		return Volume{}, nil, err
 	}
@@ -139,7 +142,7 @@ func (s *Store) Open(ctx context.Context, name string) (v Volume, release func()
 // Idle unmounts a volume with options if users names no container that has it.
 func (s *Store) Idle(ctx context.Context, name string, users func(context.Context) ([]string, error)) error {
 	v, err := s.Get(name)
-	if err != nil || len(v.Options) == 0 {
+	if err != nil || !v.Elsewhere() {
 		return nil
 	}
 	l, err := s.lock(ctx, name)
@@ -147,11 +150,14 @@ func (s *Store) Idle(ctx context.Context, name string, users func(context.Contex
 		return err
 	}
 	defer s.unlock(name, l)
-	if mounted, err := isMounted(s.data(name)); err != nil || !mounted {
+	if mounted, err := isMounted(s.data(name)); v.Plugin == "" && (err != nil || !mounted) {
 		return err
 	}
 	if err := s.unused(ctx, name, l, users); err != nil {
 		return nil // the last container that has it unmounts it
+	}
+	if v.Plugin != "" {
+		return s.unmountPlugin(ctx, v)
 	}
 	return unmount(s.data(name))
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/runtime/volume/internal/plugin"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -38,6 +39,12 @@ type Volume struct {
 	Anonymous bool `json:"anonymous,omitempty"`
 	// Task is the ID of that task. Earlier versions kept none.
 	Task string `json:"task,omitempty"`
+	// Kept: it is anonymous, and outlasts its task all the same.
+	Kept bool `json:"kept,omitempty"`
+	// Plugin is the volume plugin that has its files, and that its Options are for.
+	Plugin string `json:"plugin,omitempty"`
+	// Global: its plugin says that all nodes share it.
+	Global bool `json:"global,omitempty"`
 	// Path is the directory that containers get. It is not kept.
 	Path string `json:"-"`
 }
@@ -49,6 +56,12 @@ type Store struct {
 	// Hidden are directories of the agent: volumes that hold them are not exported or
 	// imported.
 	Hidden []string
+	// PluginDirs are searched for volume plugins.
+	PluginDirs []string
+	// Changed, if set, is told of each volume that is made (create) or removed (destroy).
+	Changed func(action string, v Volume)
+
+	plugins plugin.Finder
 
 	mu    sync.Mutex // of records
 	locks map[string]*lock
@@ -65,7 +78,7 @@ func (s *Store) path(name string) string { return filepath.Join(s.Dir, name) }
 func (s *Store) data(name string) string { return filepath.Join(s.path(name), dataDir) }
 
 func (s *Store) pathOf(v Volume) string {
-	if spec.VolumeBind(v.Options) {
+	if v.Binds() {
 		return filepath.Clean(v.Options["device"])
 	}
 	return s.data(v.Name)
@@ -80,13 +93,57 @@ func (s *Store) Create(name string, labels map[string]string, task string) (v Vo
 // CreateWith makes a volume with the name, labels, options and task of v, or returns the one
 // of that name. It fails if v has options, and that volume has others.
 func (s *Store) CreateWith(v Volume) (_ Volume, made bool, err error) {
-	if err := errors.Join(spec.ValidateVolumeName(v.Name), spec.ValidateVolumeOptions(v.Options)); err != nil {
+	return s.create(context.Background(), v)
+}
+
+func (s *Store) create(ctx context.Context, v Volume) (_ Volume, made bool, err error) {
+	err = errors.Join(spec.ValidateVolumeName(v.Name), spec.ValidateVolumeDriver(v.Plugin),
+		spec.ValidateDriverOptions(v.Plugin, v.Options))
+	if err == nil {
+		v, err = s.withPlugin(ctx, v)
+	}
+	if err != nil {
 		return Volume{}, false, err
 	}
+	if v, made, err = s.record(v); made {
+		s.tell("create", v)
+	}
+	return v, made, err
+}
+
+func (s *Store) tell(action string, v Volume) {
+	if s.Changed != nil {
+		s.Changed(action, v)
+	}
+}
+
+// Keep has an anonymous volume outlast its task.
+func (s *Store) Keep(name string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v, err := s.get(name)
+	if err != nil || !v.Anonymous {
+		return err
+	}
+	v.Kept, v.Task = true, ""
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(s.path(name), metaFile), b)
+}
+
+// record makes the directories of a volume, or returns the volume that has its name.
+func (s *Store) record(v Volume) (_ Volume, made bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old, err := s.get(v.Name); err == nil {
-		if len(v.Options) > 0 && !maps.Equal(v.Options, old.Options) {
+		if v.Plugin != "" && v.Plugin != old.Plugin {
+			return Volume{}, false, fmt.Errorf("volume %s is there with the driver %s: remove it with 'shoal volume rm', "+
+				"or use another name", v.Name, cmp.Or(old.Plugin, "local"))
+		}
+		// A plugin's volume may have been made elsewhere, with options that this node doesn't know.
+		if v.Plugin == "" && len(v.Options) > 0 && !maps.Equal(v.Options, old.Options) {
 			return Volume{}, false, fmt.Errorf("volume %s is there with other options (%s): remove it with 'shoal volume rm', or use another name", v.Name, optionText(old.Options))
 		}
 		return old, false, nil
@@ -237,8 +294,13 @@ func (s *Store) RemoveUnused(ctx context.Context, name string, users func(contex
 		return err
 	}
 	defer s.unlock(name, l)
-	if err := cmp.Or(s.notMoving(name), s.unused(ctx, name, l, users)); err != nil {
+	if err := cmp.Or(s.notMoving(name), s.unused(ctx, name, l, users), s.adopt(ctx, name)); err != nil {
 		return err
+	}
+	if v, err := s.Get(name); err == nil && v.Plugin != "" {
+		if err := s.removePlugin(ctx, v); err != nil {
+			return fmt.Errorf("remove volume %s: %w", name, err)
+		}
 	}
 	return s.remove(name)
 }
@@ -247,7 +309,8 @@ func (s *Store) RemoveUnused(ctx context.Context, name string, users func(contex
 func (s *Store) remove(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, err := s.get(name); err != nil {
+	v, err := s.get(name)
+	if err != nil {
 		return err
 	}
 	if err := unmount(s.data(name)); err != nil {
@@ -261,6 +324,7 @@ func (s *Store) remove(name string) error {
 	if err := os.Rename(s.path(name), filepath.Join(gone, name)); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, errors.Join(err, os.Remove(gone)))
 	}
+	s.tell("destroy", v)
 	if err := removeAll(gone); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}

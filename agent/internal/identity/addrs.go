@@ -1,7 +1,9 @@
 package identity
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -17,11 +19,17 @@ type AddrFlags struct {
 	// V6 has the node advertise an IPv6 address, if it isn't told which: the manager that it
 	// joins has one.
 	V6 bool
+	// ControlPort takes the place of the agent's, unless it is 0.
+	ControlPort int
 }
 
 // SetAddrs sets where the node is reached and where it listens. An advertised address
 // that no interface has is a NAT's, which leads to where the node listens.
 func (id *Identity) SetAddrs(f AddrFlags) error {
+	if f.ControlPort < 0 || f.ControlPort > math.MaxUint16 {
+		return fmt.Errorf("control port %d: use 1 to %d", f.ControlPort, math.MaxUint16)
+	}
+	id.ControlPort = cmp.Or(f.ControlPort, id.ControlPort)
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return fmt.Errorf("list this machine's addresses: %w", err)

@@ -30,6 +30,8 @@ type Identity struct {
 	ListenAddr   netip.Addr `json:"listen_addr,omitzero"`
 	DataPathAddr netip.Addr `json:"data_path_addr,omitzero"`
 	NATed        bool       `json:"nat,omitempty"`
+	// Solo: the node is in no cluster, and Cluster is a hidden one for its own containers.
+	Solo bool `json:"solo,omitempty"`
 	// Managers are the control addresses last heard of, for a start while
 	// gossip knows nobody yet.
 	Managers []string `json:"managers,omitempty"`
@@ -56,7 +58,7 @@ func (id *Identity) DataPath() netip.Addr {
 
 // Reached returns where other nodes send VXLAN packets to, if not to Addr.
 func (id *Identity) Reached() netip.Addr {
-	if id.NATed {
+	if id.NATed || id.Solo {
 		return netip.Addr{}
 	}
 	return id.DataPathAddr

@@ -237,7 +237,7 @@ func (m *Mover) answered(asked int, resp *shoalv1.SyncVolumesResponse) {
 func (m *Mover) list() (out []*shoalv1.VolumeCopy, marked []string, err error) {
 	all, err := m.cfg.Store.ListNamed()
 	for _, v := range all {
-		out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: len(v.Options) > 0, CreatedMs: v.Created.UnixMilli()})
+		out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: v.Elsewhere(), CreatedMs: v.Created.UnixMilli()})
 		if v.Move != "" {
 			marked = append(marked, v.Name)
 		}

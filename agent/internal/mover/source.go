@@ -51,7 +51,7 @@ func (m *Mover) Serve(ctx context.Context, stream Stream) error {
 		return sourceError(err)
 	}
 	defer release()
-	if len(v.Options) > 0 {
+	if v.Elsewhere() {
 		return sourceError(fmt.Errorf("volume %s has options, so its files are on another file system", v.Name))
 	}
 	if err := stream.Send(&shoalv1.VolumeReadResponse{Labels: v.Labels}); err != nil {

@@ -72,7 +72,8 @@ func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.Ex
 	es.Detach = start.Detach
 	var proc runtime.Process
 	if start.Attach {
-		proc, err = a.cfg.Runtime.Attach(ctx, t.ID, runtime.AttachSpec{Rows: es.Rows, Cols: es.Cols, Stdin: es.Stdin, Stdout: es.Stdout, Stderr: es.Stderr})
+		proc, err = a.cfg.Runtime.Attach(ctx, t.ID, runtime.AttachSpec{Rows: es.Rows, Cols: es.Cols, Stdin: es.Stdin, Stdout: es.Stdout, Stderr: es.Stderr,
+			KeepInput: start.GetKeepInput()})
 	} else if p, ok := a.cfg.Runtime.(runtime.Pauser); ok && p.Paused(t.ID) {
 		err = errors.New("it is paused: resume it first")
 	} else {
@@ -112,6 +113,9 @@ func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.Ex
 		}
 	}()
 	code, err := proc.Wait()
+	if errors.Is(err, runtime.ErrDetached) {
+		return nil
+	}
 	if start.Attach && !start.Rest && ctx.Err() == nil && !errors.Is(err, runtime.ErrClosing) {
 		a.cfg.Tasks.MarkExitRead(t.ID)
 	}
@@ -147,8 +151,7 @@ func (a *Server) comingTask(ctx context.Context, id string, run int) (spec.Task,
 			return t, err
 		}
 		if err == nil && t.Run >= run {
-			_, rerr := a.cfg.Runtime.Status(ctx, id)
-			if rerr == nil {
+			if st, rerr := a.cfg.Runtime.Status(ctx, id); rerr == nil && st.Err != spec.NeverStarted {
 				return t, nil
 			}
 			if _, st, ok := a.cfg.Tasks.Find(id); ok && st.State.Ended() {

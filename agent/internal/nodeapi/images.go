@@ -35,6 +35,8 @@ func imageError(err error) error {
 		return connect.NewError(connect.CodeNotFound, err)
 	case errors.Is(err, runtime.ErrNoLogin):
 		return connect.NewError(connect.CodePermissionDenied, err)
+	case errors.Is(err, runtime.ErrLoginRefused):
+		return connect.NewError(connect.CodeUnauthenticated, err)
 	case errors.Is(err, runtime.ErrUnavailable):
 		return connect.NewError(connect.CodeFailedPrecondition, err)
 	case errors.Is(err, context.Canceled):
@@ -44,7 +46,8 @@ func imageError(err error) error {
 }
 
 func wireImage(i runtime.Image) *shoalv1.Image {
-	return &shoalv1.Image{Name: i.Name, Ref: i.Ref, Digest: i.Digest, Size: i.Size, CreatedMs: i.Created.UnixMilli(), InUse: i.InUse, Damaged: i.Damaged}
+	return &shoalv1.Image{Name: i.Name, Ref: i.Ref, Digest: i.Digest, Size: i.Size, CreatedMs: i.Created.UnixMilli(), InUse: i.InUse, Damaged: i.Damaged,
+		Labels: i.Labels, Parent: i.Parent}
 }
 
 // ImageList lists the node's images.
@@ -90,6 +93,7 @@ func (a *Server) ImagePull(ctx context.Context, req *connect.Request[shoalv1.Ima
 	if err != nil {
 		return imageError(err)
 	}
+	a.recordImages(ctx, "pull", req.Msg.GetImage())
 	return send(&shoalv1.ImagePullResponse{Done: withDigest(img), Unchanged: img.Digest == was.Digest && img.Ref == was.Ref})
 }
 
@@ -131,6 +135,7 @@ func (a *Server) ImagePush(ctx context.Context, req *connect.Request[shoalv1.Ima
 	if err != nil {
 		return imageError(err)
 	}
+	a.recordImages(ctx, "push", req.Msg.GetImage())
 	return send(&shoalv1.ImagePushResponse{Digest: digest, Size: size})
 }
 
@@ -188,7 +193,9 @@ func (a *Server) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.I
 	if err != nil {
 		return nil, err
 	}
+	before, _ := s.Images(ctx) // RemoveImage meets the same error
 	gone, err := s.RemoveImage(ctx, req.Msg.Image, req.Msg.Force)
+	a.recordRemoval(before, gone)
 	if err != nil {
 		return nil, imageError(err)
 	}
@@ -201,7 +208,9 @@ func (a *Server) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.Im
 	if err != nil {
 		return nil, err
 	}
+	before, _ := s.Images(ctx) // PruneImages meets the same error
 	gone, n, err := s.PruneImages(ctx, req.Msg.All, time.Duration(max(req.Msg.UnusedMs, 0))*time.Millisecond, false)
+	a.recordRemoval(before, gone)
 	if err != nil {
 		return nil, imageError(err)
 	}
@@ -263,6 +272,7 @@ func (a *Server) ImageLoad(ctx context.Context, stream *connect.ClientStream[sho
 		return nil, imageError(err)
 	}
 	a.cfg.TellImages(ctx)
+	a.recordImages(ctx, "load", names...)
 	return connect.NewResponse(&shoalv1.ImageLoadResponse{Images: names}), nil
 }
 
@@ -275,7 +285,22 @@ func (a *Server) ImageSave(ctx context.Context, req *connect.Request[shoalv1.Ima
 	if len(req.Msg.Images) == 0 {
 		return apierr.Invalid("no image given")
 	}
-	return imageError(s.Save(ctx, req.Msg.Images, chunks{stream}))
+	if err := s.Save(ctx, req.Msg.GetImages(), chunks{stream}); err != nil {
+		return imageError(err)
+	}
+	a.recordImages(ctx, "save", req.Msg.GetImages()...)
+	return nil
+}
+
+// RegistryLogin tries a login at its registry.
+func (a *Server) RegistryLogin(
+	ctx context.Context, req *connect.Request[shoalv1.RegistryLoginRequest],
+) (*connect.Response[shoalv1.RegistryLoginResponse], error) {
+	checker, ok := a.cfg.Images.(runtime.LoginChecker)
+	if !ok {
+		return nil, apierr.Precondition("%s", images.NoContainers)
+	}
+	return connect.NewResponse(&shoalv1.RegistryLoginResponse{}), imageError(checker.CheckLogin(ctx, req.Msg.GetAuth()))
 }
 
 // chunks sends what is written in messages of a bounded size.

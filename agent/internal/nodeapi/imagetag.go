@@ -28,5 +28,6 @@ func (a *Server) ImageTag(ctx context.Context, req *connect.Request[shoalv1.Imag
 		return nil, imageError(err)
 	}
 	a.cfg.TellImages(ctx)
+	a.recordImages(ctx, "tag", req.Msg.GetName())
 	return connect.NewResponse(&shoalv1.ImageTagResponse{}), nil
 }

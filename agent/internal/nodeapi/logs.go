@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Logs streams a task's output.
@@ -20,6 +21,10 @@ func (a *Server) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsRequ
 	t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return err
+	}
+	if t.Spec.Log.Driver == spec.LogNone {
+		note := &shoalv1.LogsResponse{Note: "its log driver is none, so no output is kept", AtNs: time.Now().UnixNano()}
+		return errors.Join(stream.Send(note), stream.Send(&shoalv1.LogsResponse{Ended: true}))
 	}
 	r := req.Msg
 	o := runtime.LogOptions{Follow: r.Follow, Tail: int(r.Tail), Since: unixNano(r.SinceNs), Until: unixNano(r.UntilNs)}

@@ -11,8 +11,10 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/flows"
@@ -28,6 +30,7 @@ import (
 type Tasks interface {
 	HasAdopted() bool
 	Find(id string) (spec.Task, spec.TaskStatus, bool)
+	Local(id string) (runner.Local, bool)
 	Statuses() map[string]spec.TaskStatus
 	Changed(ctx context.Context, id string, was spec.TaskStatus) error
 	MarkExitRead(id string)
@@ -42,6 +45,7 @@ type Config struct {
 
 	Tasks   Tasks
 	Runtime runtime.Runtime
+	Journal *journal.Journal
 
 	Images     runtime.Images        // nil: the node runs no containers
 	TellImages func(context.Context) // waits until the leader knows the node's images

@@ -46,6 +46,7 @@ func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRe
 			s.CpuNs, s.Memory, s.MemoryLimit, s.Pids, s.PidsLimit, s.ReadBytes, s.WriteBytes = &cpu, &u.Memory, u.MemoryLimit, &u.Pids, u.PidsLimit, u.ReadBytes, u.WriteBytes
 		}
 		s.NodeMemory, s.NodeCpus = usage.NodeMemory(), uint32(goruntime.NumCPU())
+		s.NodeCpuNs = usage.NodeCPU()
 		resp.Tasks = append(resp.Tasks, s)
 	}
 	slices.SortFunc(resp.Tasks, func(a, b *shoalv1.StatsResponse_Task) int { return strings.Compare(a.Name, b.Name) })

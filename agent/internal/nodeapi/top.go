@@ -17,6 +17,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/proc"
 	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Kill sends a signal to a task's program.
@@ -24,6 +25,12 @@ func (a *Server) Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequ
 	t, err := a.task(ctx, req.Msg.Task)
 	if err != nil {
 		return nil, err
+	}
+	// Before the signal, or the program's end could be recorded first.
+	if here, _ := a.cfg.Tasks.Local(t.ID); here.Program.Running {
+		if n, err := spec.ParseSignal(req.Msg.GetSignal()); err == nil {
+			a.cfg.Journal.Container(t, "kill", "signal", strconv.Itoa(int(n)))
+		}
 	}
 	err = a.cfg.Runtime.Signal(ctx, t.ID, req.Msg.Signal)
 	if errors.Is(err, runtime.ErrNotFound) {

@@ -42,7 +42,7 @@ func (a *Server) usedVolumes(ctx context.Context) (map[string][]string, error) {
 // VolumeUsers names the tasks that have a volume. With running, it leaves out those that have ended.
 func (a *Server) VolumeUsers(ctx context.Context, name string, running bool) ([]string, error) {
 	used, err := a.usedVolumes(ctx)
-	if err != nil || len(used[name]) == 0 || !running {
+	if err != nil || len(used[name]) == 0 || !running || a.cfg.Tasks == nil {
 		return used[name], err
 	}
 	if err := a.adopted(ctx); err != nil {
@@ -63,7 +63,8 @@ func (a *Server) VolumeRead(ctx context.Context, stream *connect.BidiStream[shoa
 }
 
 func wireVolume(v volume.Volume, used []string) *shoalv1.Volume {
-	return &shoalv1.Volume{Name: v.Name, Labels: v.Labels, CreatedMs: v.Created.UnixMilli(), Path: v.Path, Anonymous: v.Anonymous, InUse: used, Options: v.Options}
+	return &shoalv1.Volume{Name: v.Name, Labels: v.Labels, CreatedMs: v.Created.UnixMilli(), Path: v.Path, Anonymous: v.Anonymous, InUse: used, Options: v.Options,
+		Driver: v.Plugin, Global: v.Global}
 }
 
 // VolumeList lists the node's volumes.
@@ -72,7 +73,7 @@ func (a *Server) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.Volu
 	if err != nil {
 		return nil, err
 	}
-	vs, err := s.List()
+	vs, warnings, err := s.ListAll(ctx)
 	if err != nil {
 		return nil, imageError(err)
 	}
@@ -80,7 +81,7 @@ func (a *Server) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.Volu
 	if err != nil {
 		used = nil // the list is worth having while containerd does not answer
 	}
-	resp := &shoalv1.VolumeListResponse{Node: a.nodeName()}
+	resp := &shoalv1.VolumeListResponse{Node: a.nodeName(), Warnings: warnings}
 	for _, v := range vs {
 		resp.Volumes = append(resp.Volumes, wireVolume(v, used[v.Name]))
 	}
@@ -102,12 +103,31 @@ func (a *Server) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.
 	if err := spec.ValidateVolumeName(name); err != nil {
 		return nil, apierr.Invalid("%s", err)
 	}
-	v, _, err := s.CreateWith(volume.Volume{Name: name, Labels: req.Msg.Labels, Options: req.Msg.Options})
+	v, _, err := s.CreateWith(volume.Volume{
+		Name: name, Labels: req.Msg.GetLabels(), Options: req.Msg.GetOptions(),
+		Plugin: spec.VolumePlugin(req.Msg.GetDriver()),
+	})
 	if err != nil {
 		return nil, imageError(err)
 	}
 	a.cfg.Mover.Tell(ctx)
 	return connect.NewResponse(&shoalv1.VolumeCreateResponse{Volume: wireVolume(v, nil)}), nil
+}
+
+// VolumeKeep has anonymous volumes outlast their task. It ignores those that were never made.
+func (a *Server) VolumeKeep(
+	_ context.Context, req *connect.Request[shoalv1.VolumeKeepRequest],
+) (*connect.Response[shoalv1.VolumeKeepResponse], error) {
+	s, err := a.volumeStore()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range req.Msg.GetNames() {
+		if err := s.Keep(name); err != nil && !errors.Is(err, volume.ErrNotFound) {
+			return nil, imageError(err)
+		}
+	}
+	return connect.NewResponse(&shoalv1.VolumeKeepResponse{}), nil
 }
 
 // VolumeRemove takes a volume and its data away, unless a task has it.

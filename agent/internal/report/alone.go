@@ -23,7 +23,8 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 		return 0, false
 	}
 	sp := a.Services[i].Spec
-	return sp.RestartWait(t.Attempt + 1), sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
+	return sp.RestartWaitAfter(end.State, t.Attempt+1),
+		sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
 }
 
 // Answered notes that a manager has answered.

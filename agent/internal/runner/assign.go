@@ -2,6 +2,7 @@ package runner
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -24,7 +25,7 @@ func (m *Tasks) Assign(self string, assigned []spec.Task, fresh bool) {
 			rewired = r.heed(t) || rewired
 		}
 		m.mu.Unlock()
-		if r == nil && !t.Status.Released {
+		if r == nil && (!t.Status.Released || t.Unstarted()) {
 			m.start(t, nil, nil)
 		}
 	}
@@ -48,6 +49,9 @@ func (m *Tasks) Assign(self string, assigned []spec.Task, fresh bool) {
 // heed takes up what the managers want of the task, and tells whether its networks or its
 // name are others. Tasks.mu is held.
 func (r *runner) heed(t spec.Task) bool {
+	if t.Run <= r.task.Run {
+		r.recordChanges(t)
+	}
 	r.task.Desired, r.task.Status, r.task.Stopping = t.Desired, t.Status, t.Stopping
 	if r.next = nil; t.Run > r.task.Run {
 		// The run that ends keeps what it has.
@@ -56,10 +60,11 @@ func (r *runner) heed(t spec.Task) bool {
 		return false
 	}
 	if t.Service == "" { // what may change while it runs; the node has been told before
-		r.task.Spec.Resources, r.task.Spec.Restart = t.Spec.Resources, t.Spec.Restart
-		if a := r.asked; a != nil && (a.Resources != t.Spec.Resources || a.Restart != t.Spec.Restart) {
+		r.task.Spec.Resources, r.task.Spec.Restart, r.task.Spec.Links = t.Spec.Resources, t.Spec.Restart, t.Spec.Links
+		if a := r.asked; a != nil &&
+			(a.Resources != t.Spec.Resources || a.Restart != t.Spec.Restart || !slices.Equal(a.Links, t.Spec.Links)) {
 			asked := a.Clone() // others read the one that there is
-			asked.Resources, asked.Restart = t.Spec.Resources, t.Spec.Restart
+			asked.Resources, asked.Restart, asked.Links = t.Spec.Resources, t.Spec.Restart, t.Spec.Links
 			r.asked = &asked
 		}
 	}
@@ -86,6 +91,11 @@ func (m *Tasks) start(t spec.Task, asked *spec.TaskSpec, found *runtime.Status) 
 	}
 	r := &runner{Tasks: m, id: t.ID, wake: make(chan struct{}, 1), task: t, asked: asked, adopting: found != nil}
 	r.status.Run = t.Run
+	if found != nil {
+		r.adoptProgram(*found)
+	} else if r.program.Made = !t.Unstarted(); t.Run == 0 && t.Status.State <= spec.TaskAssigned {
+		m.cfg.Journal.Container(t, "create")
+	}
 	r.backend.wake = make(chan struct{}, 1)
 	m.runners[t.ID] = r
 	m.busy.Go(func() { r.run(m.work, found) })

@@ -15,6 +15,9 @@ func hostname(t spec.Task) string {
 	if t.Spec.Hostname != "" {
 		return t.Spec.Hostname
 	}
+	if t.Docker != "" { // Docker's programs find their own container by it
+		return t.ID
+	}
 	h := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' {
 			return r

@@ -85,10 +85,19 @@ func (r *runner) unhealthy(replica bool, err error) {
 }
 
 // check runs the health check once; nil is healthy.
-func (r *runner) check(ctx context.Context, h spec.HealthCheck) error {
+func (r *runner) check(ctx context.Context, h spec.HealthCheck) (err error) {
 	cctx, cancel := context.WithTimeout(ctx, h.Timeout)
 	defer cancel()
 	var out firstBytes
+	result := Check{Start: time.Now(), ExitCode: -1}
+	defer func() {
+		if result.End, result.Output = time.Now(), out.whole(); result.ExitCode < 0 {
+			result.Output = err.Error()
+		}
+		if ctx.Err() == nil {
+			r.noteCheck(result)
+		}
+	}()
 	p, err := r.rt.Exec(cctx, r.id, runtime.ExecSpec{Command: healthCommand(h), Stdout: &out, Stderr: &out})
 	if err != nil {
 		return fmt.Errorf("the check can't be run: %w", err)
@@ -99,7 +108,8 @@ func (r *runner) check(ctx context.Context, h spec.HealthCheck) error {
 		return fmt.Errorf("the check took longer than %s", h.Timeout)
 	case err != nil:
 		return fmt.Errorf("the check can't be run: %w", err)
-	case code != 0:
+	}
+	if result.ExitCode = max(code, 0); code != 0 {
 		return errors.New(strings.TrimRight(fmt.Sprintf("exit status %d: %s", code, out.String()), ": "))
 	}
 	return nil
@@ -113,7 +123,10 @@ func healthCommand(h spec.HealthCheck) []string {
 	return []string{"/bin/sh", "-c", h.Command}
 }
 
-// firstBytes keeps the beginning of what is written, for one line of a message.
+// maxCheckLog is how much of a health check's output is kept, in bytes, as in Docker.
+const maxCheckLog = 4096
+
+// firstBytes keeps the beginning of what is written.
 // Both streams of a command may write at once.
 type firstBytes struct {
 	mu sync.Mutex
@@ -123,12 +136,18 @@ type firstBytes struct {
 func (f *firstBytes) Write(b []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.b = append(f.b, b[:min(len(b), maxCheckOutput-len(f.b))]...)
+	f.b = append(f.b, b[:min(len(b), maxCheckLog-len(f.b))]...)
 	return len(b), nil
 }
 
-func (f *firstBytes) String() string {
+func (f *firstBytes) whole() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return strings.Join(strings.Fields(strings.ToValidUTF8(string(f.b), "")), " ")
+	return strings.ToValidUTF8(string(f.b), "")
+}
+
+// String returns the beginning on one line, for a message.
+func (f *firstBytes) String() string {
+	text := f.whole()
+	return strings.Join(strings.Fields(strings.ToValidUTF8(text[:min(len(text), maxCheckOutput)], "")), " ")
 }

@@ -11,7 +11,14 @@ import (
 // run is the task's life. When ctx ends it returns and leaves the task as it is,
 // for the next agent to adopt.
 func (r *runner) run(ctx context.Context, found *runtime.Status) {
-	for again := true; again; found = nil {
+	again := true
+	r.mu.Lock()
+	unstarted := r.task.Unstarted()
+	r.mu.Unlock()
+	if found == nil && unstarted || found != nil && found.Err == spec.NeverStarted {
+		again, found = r.awaitStart(ctx, found != nil), nil
+	}
+	for ; again; found = nil {
 		err := r.live(ctx, found)
 		if ctx.Err() != nil {
 			return
@@ -45,6 +52,7 @@ func (r *runner) run(ctx context.Context, found *runtime.Status) {
 	if !r.insist(ctx, "task can't be removed; trying again", r.rt.Remove) {
 		return
 	}
+	r.record("destroy")
 	r.mu.Lock()
 	delete(r.runners, r.id)
 	r.mu.Unlock()

@@ -47,6 +47,7 @@ func (m *Tasks) Pause(ctx context.Context, id string, freeze bool) error {
 			return err
 		}
 		r.judge(func(f *fitness) { f.paused = false })
+		r.record("unpause")
 		return nil
 	}
 	served, endCheck := false, func() {}
@@ -76,6 +77,8 @@ func (m *Tasks) Pause(ctx context.Context, id string, freeze bool) error {
 	}
 	if err != nil {
 		r.set(func() { r.fit.paused = false })
+	} else {
+		r.record("pause")
 	}
 	r.kick()
 	return err

@@ -168,6 +168,9 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 		}
 	}
 	r.mu.Lock()
+	if health != r.status.Health && health != "" && health != spec.HealthStarting {
+		r.cfg.Journal.Container(r.task, "health_status: "+health)
+	}
 	r.status.Listened, r.status.Health, r.status.Paused = listened, health, f.paused
 	r.mu.Unlock()
 	r.state(state, why)

@@ -56,7 +56,11 @@ func (r *runner) sees() {
 	for _, s := range t.Spec.DNS {
 		a.Upstreams = append(a.Upstreams, netip.AddrPortFrom(s, dnsPort))
 	}
-	for _, l := range t.Spec.Links {
+	links := slices.Clone(t.Spec.Links)
+	for _, at := range t.Attachments {
+		links = append(links, at.Links...)
+	}
+	for _, l := range links {
 		if target, alias := spec.ParseLink(l); !strings.EqualFold(target, alias) {
 			if a.Links == nil {
 				a.Links = map[string]string{}

@@ -106,7 +106,7 @@ func (r *runner) anew(ctx context.Context, why string, delay time.Duration) bool
 		r.task.Attempt++
 		r.task.Spec.Attach = false // nobody waits for its first words
 		r.status.ExitCode, r.status.PID, r.status.Released = st.ExitCode, 0, false
-		r.fell, r.fit, r.named = false, fitness{}, nil
+		r.fell, r.fit, r.named, r.program.Restarting = false, fitness{}, nil, true
 	})
 	r.state(spec.TaskPreparing, fmt.Sprintf("%s; restart %d in %s", why, r.task.Attempt, pause.Round(time.Millisecond)))
 	r.takeDown(ctx)
@@ -153,6 +153,7 @@ func (r *runner) takeUp(ctx context.Context) bool {
 			r.next = nil
 		}
 		r.status = spec.TaskStatus{State: spec.TaskPreparing, Run: next.Run, At: time.Now().UnixMilli(), Wired: r.status.Wired}
+		r.program.Err = ""
 		r.pause, r.fell, r.heard, r.fit = 0, false, false, fitness{}
 	})
 	r.named = nil

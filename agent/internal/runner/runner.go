@@ -23,6 +23,7 @@ type runner struct {
 	next     *spec.Task     // as the managers want it, when that is a further run
 	forgoten bool           // the managers have no record of it: stop and remove
 	status   spec.TaskStatus
+	program  Program
 	sandbox  *spec.Sandbox
 	ns       string              // the namespace of this run: the task may have another name by now
 	endpoint *spec.EndpointState // nil: not announced

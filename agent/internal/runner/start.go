@@ -51,10 +51,10 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 	}
 	r.state(spec.TaskStarting, "")
 	err = r.rt.Start(ctx, t.ID)
-	if err != nil {
-		if st, serr := r.programState(ctx); serr == nil && st.State == runtime.Exited {
-			r.set(func() { r.status.ExitCode = st.ExitCode })
-		}
+	if err == nil {
+		r.programStarted(ctx)
+	} else if st, serr := r.programState(ctx); serr == nil && st.State == runtime.Exited {
+		r.set(func() { r.status.ExitCode, r.program.ExitCode, r.program.Err = st.ExitCode, st.ExitCode, err.Error() })
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"syscall"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -40,6 +41,8 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error 
 	r.mu.Lock()
 	signal, grace := r.task.StopWith()
 	r.mu.Unlock()
+	r.recordSignal(signal)
+	asked := time.Now()
 	if err := r.rt.Stop(ctx, r.id, signal, grace); err != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -54,6 +57,14 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error 
 	r.withdraw()
 	if err != nil {
 		return err
+	}
+	sent, _ := spec.ParseSignal(signal)
+	killed := sent == syscall.SIGKILL
+	if !killed && st.ExitCode == 128+int(syscall.SIGKILL) && time.Since(asked) >= grace {
+		r.recordSignal("KILL")
+	}
+	if r.programEnded(st, false) && !killed {
+		r.record("stop")
 	}
 	r.set(func() { r.status.ExitCode = st.ExitCode })
 	r.state(as, why)
@@ -83,7 +94,7 @@ func (r *runner) release(ctx context.Context) {
 		return
 	}
 	r.set(func() {
-		r.status.Released, r.status.PID = true, 0
+		r.status.Released, r.status.PID, r.program.Restarting = true, 0, false
 		r.status.At = time.Now().UnixMilli()
 	})
 }
@@ -91,6 +102,11 @@ func (r *runner) release(ctx context.Context) {
 // takeDown takes the task off the network and removes its sandbox.
 func (r *runner) takeDown(ctx context.Context) {
 	r.set(func() { r.sandbox, r.endpoint = nil, nil })
+	if st, err := r.programState(ctx); err != nil || st.State != runtime.Exited {
+		r.programEnded(runtime.Status{ExitCode: 128 + int(syscall.SIGKILL)}, false) // as Release does
+	} else {
+		r.programEnded(st, false)
+	}
 	if t, _, ok := r.Find(r.id); ok && r.cfg.Count != nil {
 		r.cfg.Count(t, time.Now())
 	}
@@ -138,7 +154,11 @@ const (
 func (r *runner) linger(ctx context.Context) {
 	for waited := time.Duration(0); waited < lingerTime; waited += lingerPoll {
 		r.mu.Lock()
-		over := r.heard || r.left || !r.task.Spec.Attach || !r.task.Spec.AutoRemove || r.status.At == 0
+		awaited := r.task.Spec.Attach && !r.heard
+		if r.task.Docker != "" && r.program.Started.IsZero() { // Docker's API reads why the start failed, and removes it
+			awaited = r.task.Desired != spec.DesiredRemove
+		}
+		over := !awaited || r.left || !r.task.Spec.AutoRemove || r.status.At == 0
 		r.mu.Unlock()
 		if over || !sleep.For(ctx, lingerPoll) {
 			return

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/runtime"
@@ -89,7 +90,8 @@ type Config struct {
 	DockerSocket string       // of the agent; empty: it has none
 	DockerGroup  string       // that may use such sockets, too
 
-	Log *slog.Logger
+	Journal *journal.Journal // may be nil
+	Log     *slog.Logger
 }
 
 // Tasks owns the runners of this node, one per task.

@@ -31,7 +31,8 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 		}
 		if st.State == runtime.Exited {
 			r.withdraw()
-			if r.again(st) {
+			again := r.again(st)
+			if r.programEnded(st, again); again {
 				return errAgain
 			}
 			r.set(func() { r.fell = true })
@@ -44,7 +45,9 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 		r.mu.Lock()
 		dead := r.fit.dead
 		if dead != "" { // what of it is told from here on has it
-			r.status.Health = r.fit.health(r.task)
+			if r.status.Health = r.fit.health(r.task); r.status.Health == spec.HealthUnhealthy {
+				r.cfg.Journal.Container(r.task, "health_status: "+r.status.Health)
+			}
 		}
 		r.mu.Unlock()
 		if dead != "" {

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182, 0}
 }
 
 type Network struct {
@@ -97,10 +97,11 @@ type Network struct {
 	Options       map[string]string      `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Version       uint64                 `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                  // ID, of driver bridge
-	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`              // deny: only connections that a rule allows; empty: allow
-	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`       // its packets leave a node only through WireGuard
-	Unattachable  bool                   `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"` // workers can't attach containers to it
+	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                   // ID, of driver bridge
+	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                               // deny: only connections that a rule allows; empty: allow
+	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                        // its packets leave a node only through WireGuard
+	Unattachable  bool                   `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                  // workers can't attach containers to it
+	Reserved      map[string]string      `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // addresses that no task gets, by a name of the user's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +253,13 @@ func (x *Network) GetUnattachable() bool {
 		return x.Unattachable
 	}
 	return false
+}
+
+func (x *Network) GetReserved() map[string]string {
+	if x != nil {
+		return x.Reserved
+	}
+	return nil
 }
 
 // EncryptionKey is public, of a node's WireGuard device.
@@ -875,6 +883,12 @@ type LogConfig struct {
 	Driver        string                 `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
 	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"` // bytes
 	Files         int32                  `protobuf:"varint,3,opt,name=files,proto3" json:"files,omitempty"`
+	Tag           string                 `protobuf:"bytes,4,opt,name=tag,proto3" json:"tag,omitempty"`
+	Address       string                 `protobuf:"bytes,5,opt,name=address,proto3" json:"address,omitempty"`
+	Facility      string                 `protobuf:"bytes,6,opt,name=facility,proto3" json:"facility,omitempty"`
+	Format        string                 `protobuf:"bytes,7,opt,name=format,proto3" json:"format,omitempty"`
+	Labels        string                 `protobuf:"bytes,8,opt,name=labels,proto3" json:"labels,omitempty"` // keys, with commas between them
+	Env           string                 `protobuf:"bytes,9,opt,name=env,proto3" json:"env,omitempty"`       // the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -928,6 +942,48 @@ func (x *LogConfig) GetFiles() int32 {
 		return x.Files
 	}
 	return 0
+}
+
+func (x *LogConfig) GetTag() string {
+	if x != nil {
+		return x.Tag
+	}
+	return ""
+}
+
+func (x *LogConfig) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *LogConfig) GetFacility() string {
+	if x != nil {
+		return x.Facility
+	}
+	return ""
+}
+
+func (x *LogConfig) GetFormat() string {
+	if x != nil {
+		return x.Format
+	}
+	return ""
+}
+
+func (x *LogConfig) GetLabels() string {
+	if x != nil {
+		return x.Labels
+	}
+	return ""
+}
+
+func (x *LogConfig) GetEnv() string {
+	if x != nil {
+		return x.Env
+	}
+	return ""
 }
 
 // BlobRef asks for a secret or a config in a task (spec.BlobRef).
@@ -2315,6 +2371,7 @@ type Service struct {
 	Completed     int32                  `protobuf:"varint,15,opt,name=completed,proto3" json:"completed,omitempty"`                          // of a job: slots that are done
 	ToComplete    int32                  `protobuf:"varint,16,opt,name=to_complete,json=toComplete,proto3" json:"to_complete,omitempty"`      // and how many there are
 	Revision      uint64                 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`                            // of what its tasks run, told by the leader: compare Task.revision
+	UpdatedMs     int64                  `protobuf:"varint,18,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`         // when its spec last changed; 0: never, or not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2464,6 +2521,13 @@ func (x *Service) GetToComplete() int32 {
 func (x *Service) GetRevision() uint64 {
 	if x != nil {
 		return x.Revision
+	}
+	return 0
+}
+
+func (x *Service) GetUpdatedMs() int64 {
+	if x != nil {
+		return x.UpdatedMs
 	}
 	return 0
 }
@@ -2618,6 +2682,7 @@ type Attachment struct {
 	Fixed         bool                   `protobuf:"varint,7,opt,name=fixed,proto3" json:"fixed,omitempty"`     // the addresses were asked for
 	Mac           string                 `protobuf:"bytes,8,opt,name=mac,proto3" json:"mac,omitempty"`          // that was asked for
 	Service       string                 `protobuf:"bytes,9,opt,name=service,proto3" json:"service,omitempty"`  // ID of the service of which an attached container is a backend here
+	Links         []string               `protobuf:"bytes,10,rep,name=links,proto3" json:"links,omitempty"`     // TARGET:ALIAS, given when the task was connected
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2713,6 +2778,13 @@ func (x *Attachment) GetService() string {
 		return x.Service
 	}
 	return ""
+}
+
+func (x *Attachment) GetLinks() []string {
+	if x != nil {
+		return x.Links
+	}
+	return nil
 }
 
 type TaskStatus struct {
@@ -2916,6 +2988,7 @@ type Task struct {
 	Unready        string                 `protobuf:"bytes,20,opt,name=unready,proto3" json:"unready,omitempty"`                                        // see Attached
 	VolumeNote     string                 `protobuf:"bytes,21,opt,name=volume_note,json=volumeNote,proto3" json:"volume_note,omitempty"`                // told by the leader: it runs without earlier data, or its volume moves or can't move
 	Finding        *Finding               `protobuf:"bytes,22,opt,name=finding,proto3" json:"finding,omitempty"`                                        // told by the leader: why its program misses connections
+	Docker         string                 `protobuf:"bytes,23,opt,name=docker,proto3" json:"docker,omitempty"`                                          // JSON: the container as a client of Docker's API posted it; empty: none did
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3104,6 +3177,13 @@ func (x *Task) GetFinding() *Finding {
 	return nil
 }
 
+func (x *Task) GetDocker() string {
+	if x != nil {
+		return x.Docker
+	}
+	return ""
+}
+
 type NodeInfo struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3138,8 +3218,9 @@ type NodeInfo struct {
 	Encrypts         bool                   `protobuf:"varint,70,opt,name=encrypts,proto3" json:"encrypts,omitempty"`                                                                                                      // it has WireGuard, for encrypted networks
 	EncryptsWhy      string                 `protobuf:"bytes,71,opt,name=encrypts_why,json=encryptsWhy,proto3" json:"encrypts_why,omitempty"`                                                                              // why not
 	EncryptionKeys   []*EncryptionKey       `protobuf:"bytes,72,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
-	Unreached        []string               `protobuf:"bytes,43,rep,name=unreached,proto3" json:"unreached,omitempty"` // names of live nodes that it does not reach over VXLAN, or that do not reach it
-	Findings         []*Finding             `protobuf:"bytes,80,rep,name=findings,proto3" json:"findings,omitempty"`   // about its tasks and published ports, the first few
+	Unreached        []string               `protobuf:"bytes,43,rep,name=unreached,proto3" json:"unreached,omitempty"`                              // names of live nodes that it does not reach over VXLAN, or that do not reach it
+	Findings         []*Finding             `protobuf:"bytes,80,rep,name=findings,proto3" json:"findings,omitempty"`                                // about its tasks and published ports, the first few
+	VolumePlugins    []string               `protobuf:"bytes,81,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"` // names of those that answer on it
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -3412,6 +3493,13 @@ func (x *NodeInfo) GetFindings() []*Finding {
 	return nil
 }
 
+func (x *NodeInfo) GetVolumePlugins() []string {
+	if x != nil {
+		return x.VolumePlugins
+	}
+	return nil
+}
+
 // Cluster is what is fixed at init.
 type Cluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3489,6 +3577,394 @@ func (x *Cluster) GetEncrypt() bool {
 	return false
 }
 
+// ClusterSettings are what can be changed of a cluster (state.Settings).
+type ClusterSettings struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	TaskHistory     *int64                 `protobuf:"varint,1,opt,name=task_history,json=taskHistory,proto3,oneof" json:"task_history,omitempty"`       // ended tasks that are kept of each slot; negative: all; absent: 5
+	SnapshotEntries uint64                 `protobuf:"varint,2,opt,name=snapshot_entries,json=snapshotEntries,proto3" json:"snapshot_entries,omitempty"` // entries of the managers' log between two snapshots; 0: the default
+	TrailingEntries uint64                 `protobuf:"varint,3,opt,name=trailing_entries,json=trailingEntries,proto3" json:"trailing_entries,omitempty"` // that are kept after a snapshot, for slow managers; 0: the default
+	Docker          string                 `protobuf:"bytes,4,opt,name=docker,proto3" json:"docker,omitempty"`                                           // JSON that a client of Docker's API posted last
+	Version         uint64                 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`                                        // in answers only, like updated_ms
+	UpdatedMs       int64                  `protobuf:"varint,6,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ClusterSettings) Reset() {
+	*x = ClusterSettings{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterSettings) ProtoMessage() {}
+
+func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
+func (*ClusterSettings) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ClusterSettings) GetTaskHistory() int64 {
+	if x != nil && x.TaskHistory != nil {
+		return *x.TaskHistory
+	}
+	return 0
+}
+
+func (x *ClusterSettings) GetSnapshotEntries() uint64 {
+	if x != nil {
+		return x.SnapshotEntries
+	}
+	return 0
+}
+
+func (x *ClusterSettings) GetTrailingEntries() uint64 {
+	if x != nil {
+		return x.TrailingEntries
+	}
+	return 0
+}
+
+func (x *ClusterSettings) GetDocker() string {
+	if x != nil {
+		return x.Docker
+	}
+	return ""
+}
+
+func (x *ClusterSettings) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *ClusterSettings) GetUpdatedMs() int64 {
+	if x != nil {
+		return x.UpdatedMs
+	}
+	return 0
+}
+
+type ShowClusterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShowClusterRequest) Reset() {
+	*x = ShowClusterRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShowClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShowClusterRequest) ProtoMessage() {}
+
+func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
+func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+}
+
+type ShowClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Settings      *ClusterSettings       `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShowClusterResponse) Reset() {
+	*x = ShowClusterResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShowClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShowClusterResponse) ProtoMessage() {}
+
+func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
+func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ShowClusterResponse) GetCluster() *Cluster {
+	if x != nil {
+		return x.Cluster
+	}
+	return nil
+}
+
+func (x *ShowClusterResponse) GetSettings() *ClusterSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+type UpdateClusterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Settings      *ClusterSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"` // all of them
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`  // refuse if the settings have another; 0: any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateClusterRequest) Reset() {
+	*x = UpdateClusterRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateClusterRequest) ProtoMessage() {}
+
+func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
+func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *UpdateClusterRequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type UpdateClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateClusterResponse) Reset() {
+	*x = UpdateClusterResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateClusterResponse) ProtoMessage() {}
+
+func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
+func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+}
+
+// ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
+type ChangeOwnTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
+	// Types that are valid to be assigned to Change:
+	//
+	//	*ChangeOwnTaskRequest_Stop
+	//	*ChangeOwnTaskRequest_Start
+	Change        isChangeOwnTaskRequest_Change `protobuf_oneof:"change"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOwnTaskRequest) Reset() {
+	*x = ChangeOwnTaskRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOwnTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOwnTaskRequest) ProtoMessage() {}
+
+func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
+func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ChangeOwnTaskRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ChangeOwnTaskRequest) GetChange() isChangeOwnTaskRequest_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *ChangeOwnTaskRequest) GetStop() *StopTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Stop); ok {
+			return x.Stop
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOwnTaskRequest) GetStart() *StartTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Start); ok {
+			return x.Start
+		}
+	}
+	return nil
+}
+
+type isChangeOwnTaskRequest_Change interface {
+	isChangeOwnTaskRequest_Change()
+}
+
+type ChangeOwnTaskRequest_Stop struct {
+	Stop *StopTaskRequest `protobuf:"bytes,2,opt,name=stop,proto3,oneof"`
+}
+
+type ChangeOwnTaskRequest_Start struct {
+	Start *StartTaskRequest `protobuf:"bytes,3,opt,name=start,proto3,oneof"`
+}
+
+func (*ChangeOwnTaskRequest_Stop) isChangeOwnTaskRequest_Change() {}
+
+func (*ChangeOwnTaskRequest_Start) isChangeOwnTaskRequest_Change() {}
+
+type ChangeOwnTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOwnTaskResponse) Reset() {
+	*x = ChangeOwnTaskResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOwnTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOwnTaskResponse) ProtoMessage() {}
+
+func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
+func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
+}
+
 type CreateNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3500,17 +3976,19 @@ type CreateNetworkRequest struct {
 	Mtu           int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	Internal      bool                   `protobuf:"varint,8,opt,name=internal,proto3" json:"internal,omitempty"`
 	Options       map[string]string      `protobuf:"bytes,9,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                  // ID or name, of driver bridge
-	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                      // as of CreateServiceRequest
-	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`              // allow (empty) or deny
-	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"` // workers can't attach containers to it
+	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                                                                                   // ID or name, of driver bridge
+	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                                                                                       // as of CreateServiceRequest
+	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`                                                                               // allow (empty) or deny
+	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                  // workers can't attach containers to it
+	Reserved      map[string]string      `protobuf:"bytes,14,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see Network
+	Ipv6          bool                   `protobuf:"varint,15,opt,name=ipv6,proto3" json:"ipv6,omitempty"`                                                                                  // it gets a subnet of IPv6, too, if subnets has none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +4000,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +4013,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -3629,6 +4107,20 @@ func (x *CreateNetworkRequest) GetUnattachable() bool {
 	return false
 }
 
+func (x *CreateNetworkRequest) GetReserved() map[string]string {
+	if x != nil {
+		return x.Reserved
+	}
+	return nil
+}
+
+func (x *CreateNetworkRequest) GetIpv6() bool {
+	if x != nil {
+		return x.Ipv6
+	}
+	return false
+}
+
 type CreateNetworkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
@@ -3638,7 +4130,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +4142,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +4155,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -3682,7 +4174,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3694,7 +4186,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3707,7 +4199,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -3726,7 +4218,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +4230,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +4243,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -3770,7 +4262,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +4274,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +4287,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -3813,7 +4305,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3825,7 +4317,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3838,7 +4330,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -3850,13 +4342,14 @@ type ConnectNetworkRequest struct {
 	Addrs         []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"` // of the task, or virtual ones of the service
 	Iface         string                 `protobuf:"bytes,5,opt,name=iface,proto3" json:"iface,omitempty"` // of a task: its name there; empty: chosen
 	Mac           string                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`     // of a task; empty: chosen
+	Links         []string               `protobuf:"bytes,7,rep,name=links,proto3" json:"links,omitempty"` // of a task: TARGET:ALIAS
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4361,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4374,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -3926,6 +4419,13 @@ func (x *ConnectNetworkRequest) GetMac() string {
 	return ""
 }
 
+func (x *ConnectNetworkRequest) GetLinks() []string {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
 type ConnectNetworkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -3936,7 +4436,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4448,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4461,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -3988,7 +4488,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4500,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4513,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -4040,7 +4540,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4552,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4565,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -4092,7 +4592,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4104,7 +4604,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4117,7 +4617,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -4145,7 +4645,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4657,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4670,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -4197,7 +4697,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4709,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4722,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -4247,13 +4747,14 @@ type Event struct {
 	Id            string                 `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	Attributes    map[string]string      `protobuf:"bytes,6,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	AtNs          int64                  `protobuf:"varint,7,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"` // at_ms, more exactly; 0 from older versions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4766,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4779,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -4323,6 +4824,13 @@ func (x *Event) GetAttributes() map[string]string {
 	return nil
 }
 
+func (x *Event) GetAtNs() int64 {
+	if x != nil {
+		return x.AtNs
+	}
+	return 0
+}
+
 // CreateServiceRequest with the ID of a service that is there asks for that one: a
 // call whose answer was lost may be made again.
 type CreateServiceRequest struct {
@@ -4335,7 +4843,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4855,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4868,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -4386,7 +4894,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4906,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4919,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -4437,7 +4945,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4957,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4970,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -4516,7 +5024,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +5036,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +5049,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -4560,7 +5068,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +5080,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +5093,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -4604,7 +5112,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +5124,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +5137,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -4648,7 +5156,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4660,7 +5168,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4673,7 +5181,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -4691,7 +5199,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +5211,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +5224,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
 }
 
 type CreateTaskRequest struct {
@@ -4728,13 +5236,14 @@ type CreateTaskRequest struct {
 	Ports         []*Port                `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty"`       // on its node
 	Id            string                 `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`             // as of CreateServiceRequest
 	Later         bool                   `protobuf:"varint,7,opt,name=later,proto3" json:"later,omitempty"`      // it begins to run with StartTask
+	Docker        string                 `protobuf:"bytes,8,opt,name=docker,proto3" json:"docker,omitempty"`     // see Task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +5255,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +5268,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -4811,6 +5320,13 @@ func (x *CreateTaskRequest) GetLater() bool {
 	return false
 }
 
+func (x *CreateTaskRequest) GetDocker() string {
+	if x != nil {
+		return x.Docker
+	}
+	return ""
+}
+
 type CreateTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -4820,7 +5336,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4832,7 +5348,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4845,7 +5361,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -4867,7 +5383,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +5395,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +5408,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -4932,7 +5448,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4944,7 +5460,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4957,7 +5473,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -4978,7 +5494,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4990,7 +5506,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5003,7 +5519,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -5035,7 +5551,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5047,7 +5563,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5060,7 +5576,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 type StartTaskRequest struct {
@@ -5076,7 +5592,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5604,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5617,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -5148,7 +5664,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5160,7 +5676,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5173,7 +5689,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -5193,7 +5709,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5205,7 +5721,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5218,7 +5734,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -5244,7 +5760,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5256,7 +5772,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5269,7 +5785,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -5285,13 +5801,14 @@ type UpdateTaskRequest struct {
 	Resources     *Resources             `protobuf:"bytes,2,opt,name=resources,proto3" json:"resources,omitempty"`   // all of them; absent: they stay
 	Restart       *string                `protobuf:"bytes,3,opt,name=restart,proto3,oneof" json:"restart,omitempty"` // absent: it stays
 	Attached      *Attached              `protobuf:"bytes,4,opt,name=attached,proto3" json:"attached,omitempty"`
+	Unlink        string                 `protobuf:"bytes,5,opt,name=unlink,proto3" json:"unlink,omitempty"` // the alias of a link to remove
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5303,7 +5820,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5316,7 +5833,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -5347,6 +5864,13 @@ func (x *UpdateTaskRequest) GetAttached() *Attached {
 	return nil
 }
 
+func (x *UpdateTaskRequest) GetUnlink() string {
+	if x != nil {
+		return x.Unlink
+	}
+	return ""
+}
+
 type ListAttachableRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID
@@ -5358,7 +5882,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5370,7 +5894,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5383,7 +5907,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -5417,7 +5941,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5429,7 +5953,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5442,7 +5966,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -5471,7 +5995,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5483,7 +6007,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5496,7 +6020,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -5536,7 +6060,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5548,7 +6072,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5561,7 +6085,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -5590,7 +6114,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +6126,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +6139,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -5736,7 +6260,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5748,7 +6272,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5761,7 +6285,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -5789,7 +6313,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5801,7 +6325,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5814,7 +6338,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -5847,7 +6371,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5859,7 +6383,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5872,7 +6396,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -5897,7 +6421,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5909,7 +6433,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5922,7 +6446,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Attached) GetId() string {
@@ -5976,7 +6500,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5988,7 +6512,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6001,7 +6525,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -6020,7 +6544,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6032,7 +6556,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6045,7 +6569,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -6064,7 +6588,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6076,7 +6600,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6089,7 +6613,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -6113,7 +6637,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6125,7 +6649,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6138,7 +6662,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -6192,7 +6716,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6728,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6741,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -6237,7 +6761,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6249,7 +6773,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6262,7 +6786,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -6287,7 +6811,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6299,7 +6823,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6312,7 +6836,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 type JoinNodeRequest struct {
@@ -6327,7 +6851,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6339,7 +6863,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6352,7 +6876,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -6397,7 +6921,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6409,7 +6933,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6422,7 +6946,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -6478,7 +7002,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +7014,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +7027,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -6531,7 +7055,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6543,7 +7067,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6556,7 +7080,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -6576,7 +7100,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6588,7 +7112,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6601,7 +7125,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -6629,7 +7153,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +7165,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +7178,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Lock) GetKey() string {
@@ -6681,7 +7205,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6693,7 +7217,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6706,7 +7230,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -6724,7 +7248,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6736,7 +7260,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6749,7 +7273,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 type ShowTokenRequest struct {
@@ -6761,7 +7285,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6773,7 +7297,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6786,7 +7310,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -6807,7 +7331,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6819,7 +7343,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6832,7 +7356,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -6865,7 +7389,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +7401,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +7414,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -6909,7 +7433,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6921,7 +7445,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6934,7 +7458,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -6952,7 +7476,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6964,7 +7488,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6977,7 +7501,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 type ShowCAResponse struct {
@@ -6993,7 +7517,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7005,7 +7529,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7018,7 +7542,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -7065,7 +7589,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7077,7 +7601,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7090,7 +7614,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -7109,7 +7633,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7121,7 +7645,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7134,7 +7658,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -7152,7 +7676,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7164,7 +7688,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7177,7 +7701,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 type RotateCAResponse struct {
@@ -7189,7 +7713,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7201,7 +7725,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7214,7 +7738,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -7233,7 +7757,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7245,7 +7769,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7258,7 +7782,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -7279,7 +7803,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7291,7 +7815,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7304,7 +7828,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -7337,7 +7861,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7349,7 +7873,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7362,7 +7886,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -7381,7 +7905,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7393,7 +7917,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7406,7 +7930,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -7428,7 +7952,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7440,7 +7964,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7453,7 +7977,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -7493,7 +8017,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7505,7 +8029,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7518,7 +8042,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -7541,7 +8065,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7553,7 +8077,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7566,7 +8090,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -7592,7 +8116,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7604,7 +8128,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7617,7 +8141,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -7637,7 +8161,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7649,7 +8173,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7662,7 +8186,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -7688,7 +8212,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7700,7 +8224,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7713,7 +8237,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -7733,7 +8257,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7745,7 +8269,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7758,7 +8282,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -7783,7 +8307,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7795,7 +8319,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7808,7 +8332,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 type TaskBlobsRequest struct {
@@ -7821,7 +8345,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7833,7 +8357,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7846,7 +8370,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -7872,7 +8396,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7884,7 +8408,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7897,7 +8421,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -7922,7 +8446,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7934,7 +8458,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7947,7 +8471,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -8003,7 +8527,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8015,7 +8539,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8028,7 +8552,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -8047,7 +8571,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8059,7 +8583,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8072,7 +8596,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -8094,7 +8618,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8106,7 +8630,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8119,7 +8643,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -8176,7 +8700,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8712,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8725,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -8315,7 +8839,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8327,7 +8851,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8340,7 +8864,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -8382,7 +8906,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8394,7 +8918,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8407,7 +8931,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -8476,13 +9000,14 @@ type ReportRequest struct {
 	ImagesSum      uint64              `protobuf:"fixed64,23,opt,name=images_sum,json=imagesSum,proto3" json:"images_sum,omitempty"`
 	Images         []*HeldImage        `protobuf:"bytes,24,rep,name=images,proto3" json:"images,omitempty"`
 	Findings       map[string]*Finding `protobuf:"bytes,60,rep,name=findings,proto3" json:"findings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the task's ID
+	VolumePlugins  []string            `protobuf:"bytes,61,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`                                            // see NodeInfo
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +9019,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +9032,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -8727,6 +9252,13 @@ func (x *ReportRequest) GetFindings() map[string]*Finding {
 	return nil
 }
 
+func (x *ReportRequest) GetVolumePlugins() []string {
+	if x != nil {
+		return x.VolumePlugins
+	}
+	return nil
+}
+
 type HeldImage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // whole: host, repository, tag or digest
@@ -8739,7 +9271,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8751,7 +9283,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8764,7 +9296,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *HeldImage) GetName() string {
@@ -8805,7 +9337,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8817,7 +9349,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8830,7 +9362,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -8857,7 +9389,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8869,7 +9401,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8882,7 +9414,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -8908,7 +9440,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8920,7 +9452,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8933,7 +9465,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -8955,7 +9487,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8967,7 +9499,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8980,7 +9512,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -9019,7 +9551,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9031,7 +9563,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9044,7 +9576,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -9105,7 +9637,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9117,7 +9649,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9130,7 +9662,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -9204,7 +9736,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9216,7 +9748,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9229,7 +9761,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -9341,7 +9873,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9353,7 +9885,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9366,7 +9898,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -9421,7 +9953,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9433,7 +9965,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9446,7 +9978,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -9476,7 +10008,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9488,7 +10020,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9501,7 +10033,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -9552,7 +10084,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9564,7 +10096,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9577,7 +10109,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -9624,7 +10156,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9636,7 +10168,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9649,7 +10181,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -9673,7 +10205,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9685,7 +10217,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9698,7 +10230,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -9755,7 +10287,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9767,7 +10299,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9780,7 +10312,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -9820,7 +10352,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9832,7 +10364,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9845,7 +10377,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -9864,7 +10396,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9876,7 +10408,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9889,7 +10421,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -9907,7 +10439,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9919,7 +10451,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9932,7 +10464,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 type FlowsResponse struct {
@@ -9945,7 +10477,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9957,7 +10489,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9970,7 +10502,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -10003,7 +10535,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10015,7 +10547,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10028,7 +10560,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -10099,7 +10631,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10111,7 +10643,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10124,7 +10656,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -10207,7 +10739,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10219,7 +10751,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10232,7 +10764,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -10258,7 +10790,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10270,7 +10802,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10283,7 +10815,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -10307,7 +10839,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10851,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10864,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -10392,7 +10924,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10404,7 +10936,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10417,7 +10949,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -10526,7 +11058,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10538,7 +11070,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10551,7 +11083,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 type TasksResponse struct {
@@ -10563,7 +11095,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10575,7 +11107,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10588,7 +11120,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -10596,6 +11128,518 @@ func (x *TasksResponse) GetTasks() []*Task {
 		return x.Tasks
 	}
 	return nil
+}
+
+type LocalTasksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`    // an ID or its beginning, a name or a host name: only tasks that it may mean; empty: all
+	Size          bool                   `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"` // also measure each one's own files
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalTasksRequest) Reset() {
+	*x = LocalTasksRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalTasksRequest) ProtoMessage() {}
+
+func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
+func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *LocalTasksRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *LocalTasksRequest) GetSize() bool {
+	if x != nil {
+		return x.Size
+	}
+	return false
+}
+
+type LocalTasksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tasks         []*LocalTask           `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	Networks      []*Network             `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`                    // that the node has
+	VolumeDir     string                 `protobuf:"bytes,3,opt,name=volume_dir,json=volumeDir,proto3" json:"volume_dir,omitempty"` // a volume's files are in NAME/_data below it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalTasksResponse) Reset() {
+	*x = LocalTasksResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalTasksResponse) ProtoMessage() {}
+
+func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
+func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *LocalTasksResponse) GetTasks() []*LocalTask {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *LocalTasksResponse) GetNetworks() []*Network {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *LocalTasksResponse) GetVolumeDir() string {
+	if x != nil {
+		return x.VolumeDir
+	}
+	return ""
+}
+
+// LocalTask is a task as its node knows it.
+type LocalTask struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Task     *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`       // with the status that the node has now
+	Service  string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // name
+	Hostname string                 `protobuf:"bytes,3,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// Its program, in Docker's words: created, running, paused, restarting, exited, removing.
+	State         string             `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	StartedNs     int64              `protobuf:"varint,5,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`    // when its program last started; 0: never
+	FinishedNs    int64              `protobuf:"varint,6,opt,name=finished_ns,json=finishedNs,proto3" json:"finished_ns,omitempty"` // when it last ended; 0: never
+	ExitCode      int32              `protobuf:"varint,7,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`       // of that end
+	Error         string             `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`                              // why its program last failed to start, or was ended by the machine
+	Restarts      int32              `protobuf:"varint,9,opt,name=restarts,proto3" json:"restarts,omitempty"`                       // by its restart policy, since somebody last started it
+	Pid           int32              `protobuf:"varint,10,opt,name=pid,proto3" json:"pid,omitempty"`
+	Checks        []*LocalTask_Check `protobuf:"bytes,11,rep,name=checks,proto3" json:"checks,omitempty"`                                     // the last health checks, oldest first
+	FailingChecks int32              `protobuf:"varint,12,opt,name=failing_checks,json=failingChecks,proto3" json:"failing_checks,omitempty"` // in a row
+	// The node has done what the managers asked: it is wired and running, or it has ended and the managers have
+	// its addresses and ports back.
+	Settled       bool  `protobuf:"varint,13,opt,name=settled,proto3" json:"settled,omitempty"`
+	Size          int64 `protobuf:"varint,14,opt,name=size,proto3" json:"size,omitempty"` // bytes of its own files, if that was asked for
+	Run           int32 `protobuf:"varint,15,opt,name=run,proto3" json:"run,omitempty"`   // the task's, of which the state is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalTask) Reset() {
+	*x = LocalTask{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalTask) ProtoMessage() {}
+
+func (x *LocalTask) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
+func (*LocalTask) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+}
+
+func (x *LocalTask) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *LocalTask) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *LocalTask) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *LocalTask) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *LocalTask) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
+}
+
+func (x *LocalTask) GetFinishedNs() int64 {
+	if x != nil {
+		return x.FinishedNs
+	}
+	return 0
+}
+
+func (x *LocalTask) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *LocalTask) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *LocalTask) GetRestarts() int32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
+}
+
+func (x *LocalTask) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *LocalTask) GetChecks() []*LocalTask_Check {
+	if x != nil {
+		return x.Checks
+	}
+	return nil
+}
+
+func (x *LocalTask) GetFailingChecks() int32 {
+	if x != nil {
+		return x.FailingChecks
+	}
+	return 0
+}
+
+func (x *LocalTask) GetSettled() bool {
+	if x != nil {
+		return x.Settled
+	}
+	return false
+}
+
+func (x *LocalTask) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *LocalTask) GetRun() int32 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+type RecordEventRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Event         *Event                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"` // of type container, the node adds the task's name, image and labels
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordEventRequest) Reset() {
+	*x = RecordEventRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordEventRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordEventRequest) ProtoMessage() {}
+
+func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
+func (*RecordEventRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+}
+
+func (x *RecordEventRequest) GetEvent() *Event {
+	if x != nil {
+		return x.Event
+	}
+	return nil
+}
+
+type RecordEventResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordEventResponse) Reset() {
+	*x = RecordEventResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordEventResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordEventResponse) ProtoMessage() {}
+
+func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
+func (*RecordEventResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+}
+
+type RegistryLoginRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Auth          string                 `protobuf:"bytes,1,opt,name=auth,proto3" json:"auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegistryLoginRequest) Reset() {
+	*x = RegistryLoginRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegistryLoginRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegistryLoginRequest) ProtoMessage() {}
+
+func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
+func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+}
+
+func (x *RegistryLoginRequest) GetAuth() string {
+	if x != nil {
+		return x.Auth
+	}
+	return ""
+}
+
+type RegistryLoginResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RegistryLoginResponse) Reset() {
+	*x = RegistryLoginResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RegistryLoginResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RegistryLoginResponse) ProtoMessage() {}
+
+func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
+func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+}
+
+type VolumeKeepRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeKeepRequest) Reset() {
+	*x = VolumeKeepRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeKeepRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeKeepRequest) ProtoMessage() {}
+
+func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
+func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+}
+
+func (x *VolumeKeepRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type VolumeKeepResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeKeepResponse) Reset() {
+	*x = VolumeKeepResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeKeepResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeKeepResponse) ProtoMessage() {}
+
+func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
+func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 type StatsRequest struct {
@@ -10608,7 +11652,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10620,7 +11664,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10633,7 +11677,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -10661,7 +11705,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10673,7 +11717,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10686,7 +11730,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -10719,7 +11763,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10731,7 +11775,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10744,7 +11788,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -10765,7 +11809,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10777,7 +11821,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10790,7 +11834,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -10830,7 +11874,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10842,7 +11886,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10855,7 +11899,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -10954,7 +11998,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10966,7 +12010,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10979,7 +12023,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -11004,7 +12048,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11016,7 +12060,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11029,7 +12073,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 type ExecResponse struct {
@@ -11046,7 +12090,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11058,7 +12102,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11071,7 +12115,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -11143,7 +12187,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11155,7 +12199,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11168,7 +12212,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -11221,7 +12265,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11233,7 +12277,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11246,7 +12290,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -11310,7 +12354,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11322,7 +12366,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11335,7 +12379,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CopySource) GetPath() string {
@@ -11373,7 +12417,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11385,7 +12429,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11398,7 +12442,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -11472,7 +12516,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11484,7 +12528,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11497,7 +12541,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -11581,7 +12625,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11593,7 +12637,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11606,7 +12650,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -11631,7 +12675,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11643,7 +12687,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11656,7 +12700,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 type PauseRequest struct {
@@ -11669,7 +12713,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11681,7 +12725,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11694,7 +12738,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -11719,7 +12763,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11731,7 +12775,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11744,7 +12788,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 type LimitRequest struct {
@@ -11757,7 +12801,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11769,7 +12813,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11782,7 +12826,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -11807,7 +12851,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11819,7 +12863,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11832,7 +12876,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 type ChangesRequest struct {
@@ -11844,7 +12888,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11856,7 +12900,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11869,7 +12913,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -11888,7 +12932,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11900,7 +12944,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11913,7 +12957,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -11932,7 +12976,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11944,7 +12988,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11957,7 +13001,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -11976,7 +13020,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11988,7 +13032,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12001,7 +13045,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -12025,7 +13069,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12037,7 +13081,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12050,7 +13094,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -12104,7 +13148,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12116,7 +13160,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12129,7 +13173,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -12149,7 +13193,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12161,7 +13205,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12174,7 +13218,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -12200,7 +13244,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12212,7 +13256,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12225,7 +13269,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -12244,7 +13288,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12256,7 +13300,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12269,7 +13313,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -12288,7 +13332,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12300,7 +13344,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12313,7 +13357,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -12331,7 +13375,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12343,7 +13387,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12356,7 +13400,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 type SaveSnapshotResponse struct {
@@ -12368,7 +13412,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12380,7 +13424,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12393,7 +13437,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -12412,13 +13456,15 @@ type Image struct {
 	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	InUse         []string               `protobuf:"bytes,6,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"` // names of tasks
 	Damaged       bool                   `protobuf:"varint,7,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	Labels        map[string]string      `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Parent        string                 `protobuf:"bytes,9,opt,name=parent,proto3" json:"parent,omitempty"` // digest of the image that it was committed from
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12430,7 +13476,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12443,7 +13489,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Image) GetName() string {
@@ -12495,6 +13541,20 @@ func (x *Image) GetDamaged() bool {
 	return false
 }
 
+func (x *Image) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Image) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
 type ImageListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -12503,7 +13563,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12515,7 +13575,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12528,7 +13588,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 type ImageListResponse struct {
@@ -12541,7 +13601,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12553,7 +13613,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12566,7 +13626,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -12594,7 +13654,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12606,7 +13666,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12619,7 +13679,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -12655,7 +13715,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12667,7 +13727,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12680,7 +13740,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -12724,7 +13784,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12736,7 +13796,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12749,7 +13809,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -12790,7 +13850,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12802,7 +13862,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12815,7 +13875,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -12843,7 +13903,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12855,7 +13915,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12868,7 +13928,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -12902,7 +13962,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12914,7 +13974,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12927,7 +13987,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -12957,7 +14017,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12969,7 +14029,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12982,7 +14042,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -13016,7 +14076,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13028,7 +14088,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13041,7 +14101,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -13068,7 +14128,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13080,7 +14140,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13093,7 +14153,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -13120,7 +14180,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13132,7 +14192,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13145,7 +14205,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -13171,7 +14231,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13183,7 +14243,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13196,7 +14256,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -13216,7 +14276,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13228,7 +14288,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13241,7 +14301,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -13268,7 +14328,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13280,7 +14340,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13293,7 +14353,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -13319,7 +14379,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13331,7 +14391,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13344,7 +14404,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -13365,7 +14425,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13377,7 +14437,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13390,7 +14450,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -13415,7 +14475,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13427,7 +14487,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13440,7 +14500,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 type ImageSaveRequest struct {
@@ -13452,7 +14512,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13464,7 +14524,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13477,7 +14537,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -13496,7 +14556,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13508,7 +14568,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13521,7 +14581,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -13543,7 +14603,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13555,7 +14615,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13568,7 +14628,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -13612,7 +14672,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13624,7 +14684,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13637,7 +14697,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -13686,7 +14746,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13698,7 +14758,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13711,7 +14771,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -13743,14 +14803,16 @@ type Volume struct {
 	Path          string                 `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"` // on the node
 	Anonymous     bool                   `protobuf:"varint,5,opt,name=anonymous,proto3" json:"anonymous,omitempty"`
 	InUse         []string               `protobuf:"bytes,6,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`                                                                  // names of tasks
-	Options       map[string]string      `protobuf:"bytes,7,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // type, device, o
+	Options       map[string]string      `protobuf:"bytes,7,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // type, device, o; or those of its plugin
+	Driver        string                 `protobuf:"bytes,8,opt,name=driver,proto3" json:"driver,omitempty"`                                                                             // its plugin; empty: local
+	Global        bool                   `protobuf:"varint,9,opt,name=global,proto3" json:"global,omitempty"`                                                                            // its plugin says that all nodes share it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +14824,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +14837,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Volume) GetName() string {
@@ -13827,6 +14889,20 @@ func (x *Volume) GetOptions() map[string]string {
 	return nil
 }
 
+func (x *Volume) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *Volume) GetGlobal() bool {
+	if x != nil {
+		return x.Global
+	}
+	return false
+}
+
 type VolumeListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -13835,7 +14911,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13847,7 +14923,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13860,20 +14936,21 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 type VolumeListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Volumes       []*Volume              `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"` // about plugins that don't answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13885,7 +14962,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13898,7 +14975,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -13915,18 +14992,26 @@ func (x *VolumeListResponse) GetVolumes() []*Volume {
 	return nil
 }
 
+func (x *VolumeListResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type VolumeCreateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // empty: a random one
 	Labels        map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Options       map[string]string      `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // type, device, o
+	Options       map[string]string      `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // type, device, o; or those of its plugin
+	Driver        string                 `protobuf:"bytes,4,opt,name=driver,proto3" json:"driver,omitempty"`                                                                             // a volume plugin; empty: local
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13938,7 +15023,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13951,7 +15036,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -13975,6 +15060,13 @@ func (x *VolumeCreateRequest) GetOptions() map[string]string {
 	return nil
 }
 
+func (x *VolumeCreateRequest) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
 type VolumeCreateResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -13984,7 +15076,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13996,7 +15088,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14009,7 +15101,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -14029,7 +15121,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14041,7 +15133,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14054,7 +15146,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -14079,7 +15171,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14091,7 +15183,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14104,7 +15196,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 type VolumeExportRequest struct {
@@ -14116,7 +15208,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14128,7 +15220,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14141,7 +15233,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -14160,7 +15252,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14172,7 +15264,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14185,7 +15277,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -14205,7 +15297,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14217,7 +15309,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14230,7 +15322,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -14255,7 +15347,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14267,7 +15359,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14280,7 +15372,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 type VolumeReadRequest struct {
@@ -14296,7 +15388,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14308,7 +15400,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14321,7 +15413,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -14369,7 +15461,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14381,7 +15473,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14394,7 +15486,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -14423,7 +15515,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14435,7 +15527,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14448,7 +15540,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -14482,7 +15574,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14494,7 +15586,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14507,7 +15599,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -14525,7 +15617,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14537,7 +15629,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14550,7 +15642,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 type InfoRequest struct {
@@ -14561,7 +15653,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14573,7 +15665,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14586,7 +15678,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 type InfoResponse struct {
@@ -14616,13 +15708,15 @@ type InfoResponse struct {
 	FastPath          bool     `protobuf:"varint,50,opt,name=fast_path,json=fastPath,proto3" json:"fast_path,omitempty"`                    // packets of established connections pass by the rules
 	FastPathReason    string   `protobuf:"bytes,51,opt,name=fast_path_reason,json=fastPathReason,proto3" json:"fast_path_reason,omitempty"` // why, or why not
 	Encryption        string   `protobuf:"bytes,52,opt,name=encryption,proto3" json:"encryption,omitempty"`                                 // how encrypted networks work here, or why not
+	Solo              bool     `protobuf:"varint,53,opt,name=solo,proto3" json:"solo,omitempty"`                                            // it is in no cluster, and keeps containers of its own: see InitRequest
+	VolumePlugins     []string `protobuf:"bytes,54,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`      // see NodeInfo
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14634,7 +15728,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14647,7 +15741,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -14818,6 +15912,20 @@ func (x *InfoResponse) GetEncryption() string {
 	return ""
 }
 
+func (x *InfoResponse) GetSolo() bool {
+	if x != nil {
+		return x.Solo
+	}
+	return false
+}
+
+func (x *InfoResponse) GetVolumePlugins() []string {
+	if x != nil {
+		return x.VolumePlugins
+	}
+	return nil
+}
+
 type InitRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	AdvertiseAddr   string                 `protobuf:"bytes,1,opt,name=advertise_addr,json=advertiseAddr,proto3" json:"advertise_addr,omitempty"`          // address or interface, optionally with :port
@@ -14829,13 +15937,17 @@ type InitRequest struct {
 	ListenAddr      string                 `protobuf:"bytes,20,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"`                  // address or interface for the control and gossip ports; empty: the advertised one, or the default route's
 	DataPathAddr    string                 `protobuf:"bytes,21,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`          // address or interface for VXLAN; empty: the same
 	Encrypt         bool                   `protobuf:"varint,30,opt,name=encrypt,proto3" json:"encrypt,omitempty"`                                         // all overlay networks
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Alone: the node stays in no cluster, and gets ready to keep containers and networks of its own. A later
+	// Init takes these into the new cluster.
+	Solo          bool  `protobuf:"varint,31,opt,name=solo,proto3" json:"solo,omitempty"`
+	ControlPort   int32 `protobuf:"varint,32,opt,name=control_port,json=controlPort,proto3" json:"control_port,omitempty"` // 0: the agent's
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14847,7 +15959,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14860,7 +15972,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -14926,6 +16038,20 @@ func (x *InitRequest) GetEncrypt() bool {
 	return false
 }
 
+func (x *InitRequest) GetSolo() bool {
+	if x != nil {
+		return x.Solo
+	}
+	return false
+}
+
+func (x *InitRequest) GetControlPort() int32 {
+	if x != nil {
+		return x.ControlPort
+	}
+	return 0
+}
+
 type InitResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -14941,7 +16067,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14953,7 +16079,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14966,7 +16092,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -15026,13 +16152,14 @@ type JoinRequest struct {
 	Token         string                 `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`
 	ListenAddr    string                 `protobuf:"bytes,20,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // as in InitRequest
 	DataPathAddr  string                 `protobuf:"bytes,21,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
+	ControlPort   int32                  `protobuf:"varint,22,opt,name=control_port,json=controlPort,proto3" json:"control_port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15044,7 +16171,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15057,7 +16184,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -15102,6 +16229,13 @@ func (x *JoinRequest) GetDataPathAddr() string {
 	return ""
 }
 
+func (x *JoinRequest) GetControlPort() int32 {
+	if x != nil {
+		return x.ControlPort
+	}
+	return 0
+}
+
 type JoinResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -15112,7 +16246,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15124,7 +16258,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15137,7 +16271,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -15163,7 +16297,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15175,7 +16309,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15188,7 +16322,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -15206,7 +16340,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15218,7 +16352,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15231,7 +16365,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 type DoctorRequest struct {
@@ -15242,7 +16376,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15254,7 +16388,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15267,7 +16401,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 type DoctorResponse struct {
@@ -15280,7 +16414,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15292,7 +16426,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15305,7 +16439,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -15334,7 +16468,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15346,7 +16480,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15359,7 +16493,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -15401,7 +16535,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15413,7 +16547,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15426,7 +16560,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -15460,7 +16594,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15472,7 +16606,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15485,7 +16619,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -15512,7 +16646,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15524,7 +16658,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15537,7 +16671,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118, 3}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125, 3}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -15570,7 +16704,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15582,7 +16716,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15595,7 +16729,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -15663,7 +16797,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15675,7 +16809,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15688,7 +16822,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136, 0}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -15740,7 +16874,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15752,7 +16886,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15765,7 +16899,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -15816,7 +16950,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15828,7 +16962,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15841,7 +16975,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140, 0}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -15887,7 +17021,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15899,7 +17033,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15912,7 +17046,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -15976,7 +17110,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15988,7 +17122,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16001,7 +17135,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -16032,6 +17166,74 @@ func (x *TraceResponse_Step) GetRule() string {
 	return ""
 }
 
+type LocalTask_Check struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StartNs       int64                  `protobuf:"varint,1,opt,name=start_ns,json=startNs,proto3" json:"start_ns,omitempty"`
+	EndNs         int64                  `protobuf:"varint,2,opt,name=end_ns,json=endNs,proto3" json:"end_ns,omitempty"`
+	ExitCode      int32                  `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Output        string                 `protobuf:"bytes,4,opt,name=output,proto3" json:"output,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalTask_Check) Reset() {
+	*x = LocalTask_Check{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalTask_Check) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalTask_Check) ProtoMessage() {}
+
+func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
+func (*LocalTask_Check) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155, 0}
+}
+
+func (x *LocalTask_Check) GetStartNs() int64 {
+	if x != nil {
+		return x.StartNs
+	}
+	return 0
+}
+
+func (x *LocalTask_Check) GetEndNs() int64 {
+	if x != nil {
+		return x.EndNs
+	}
+	return 0
+}
+
+func (x *LocalTask_Check) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *LocalTask_Check) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
 type StatsResponse_Task struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -16052,13 +17254,14 @@ type StatsResponse_Task struct {
 	WriteBytes    uint64  `protobuf:"varint,15,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`
 	NodeMemory    uint64  `protobuf:"varint,16,opt,name=node_memory,json=nodeMemory,proto3" json:"node_memory,omitempty"` // bytes that the node has
 	NodeCpus      uint32  `protobuf:"varint,17,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
+	NodeCpuNs     uint64  `protobuf:"varint,18,opt,name=node_cpu_ns,json=nodeCpuNs,proto3" json:"node_cpu_ns,omitempty"` // that all its processors have counted since it started, idle time included
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16070,7 +17273,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16083,7 +17286,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -16205,6 +17408,13 @@ func (x *StatsResponse_Task) GetNodeCpus() uint32 {
 	return 0
 }
 
+func (x *StatsResponse_Task) GetNodeCpuNs() uint64 {
+	if x != nil {
+		return x.NodeCpuNs
+	}
+	return 0
+}
+
 // Drop is what the rules of one network, or of the node itself, dropped or refused
 // for one reason, since they were last written.
 type StatsResponse_Drop struct {
@@ -16219,7 +17429,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16231,7 +17441,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16244,7 +17454,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -16286,7 +17496,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16298,7 +17508,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16311,7 +17521,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -16348,7 +17558,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16360,7 +17570,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16373,7 +17583,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -16422,18 +17632,19 @@ type ExecRequest_Start struct {
 	Rows          int32                  `protobuf:"varint,7,opt,name=rows,proto3" json:"rows,omitempty"`
 	Cols          int32                  `protobuf:"varint,8,opt,name=cols,proto3" json:"cols,omitempty"`
 	Stdin         bool                   `protobuf:"varint,9,opt,name=stdin,proto3" json:"stdin,omitempty"`
-	Attach        bool                   `protobuf:"varint,10,opt,name=attach,proto3" json:"attach,omitempty"` // no command: to the program of the task itself, which may be yet to start
-	Detach        bool                   `protobuf:"varint,11,opt,name=detach,proto3" json:"detach,omitempty"` // it runs on by itself; the exit status tells whether it was started
-	Rest          bool                   `protobuf:"varint,12,opt,name=rest,proto3" json:"rest,omitempty"`     // with attach: the output is read from what is kept of it, for which the task stays
-	Run           int32                  `protobuf:"varint,13,opt,name=run,proto3" json:"run,omitempty"`       // with attach: the task's run, which may be yet to be made
-	Id            string                 `protobuf:"bytes,14,opt,name=id,proto3" json:"id,omitempty"`          // the client's own for this call, by which Signal finds it
+	Attach        bool                   `protobuf:"varint,10,opt,name=attach,proto3" json:"attach,omitempty"`                        // no command: to the program of the task itself, which may be yet to start
+	Detach        bool                   `protobuf:"varint,11,opt,name=detach,proto3" json:"detach,omitempty"`                        // it runs on by itself; the exit status tells whether it was started
+	Rest          bool                   `protobuf:"varint,12,opt,name=rest,proto3" json:"rest,omitempty"`                            // with attach: the output is read from what is kept of it, for which the task stays
+	Run           int32                  `protobuf:"varint,13,opt,name=run,proto3" json:"run,omitempty"`                              // with attach: the task's run, which may be yet to be made
+	Id            string                 `protobuf:"bytes,14,opt,name=id,proto3" json:"id,omitempty"`                                 // the client's own for this call, by which Signal finds it
+	KeepInput     bool                   `protobuf:"varint,15,opt,name=keep_input,json=keepInput,proto3" json:"keep_input,omitempty"` // with attach: the end of the client's input ends this call, and not the program's input
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16445,7 +17656,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16458,7 +17669,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -16559,6 +17770,13 @@ func (x *ExecRequest_Start) GetId() string {
 	return ""
 }
 
+func (x *ExecRequest_Start) GetKeepInput() bool {
+	if x != nil {
+		return x.KeepInput
+	}
+	return false
+}
+
 type ExecRequest_Resize struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rows          int32                  `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"`
@@ -16569,7 +17787,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16581,7 +17799,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16594,7 +17812,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -16625,7 +17843,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16637,7 +17855,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16650,7 +17868,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -16705,7 +17923,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16717,7 +17935,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16730,7 +17948,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -16759,7 +17977,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16771,7 +17989,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16784,7 +18002,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -16830,7 +18048,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16842,7 +18060,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16855,7 +18073,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -16911,7 +18129,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe7\x04\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe1\x05\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -16931,11 +18149,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x0e \x01(\tR\x04node\x12\x16\n" +
 	"\x06policy\x18\x0f \x01(\tR\x06policy\x12\x1c\n" +
 	"\tencrypted\x18\x14 \x01(\bR\tencrypted\x12\"\n" +
-	"\funattachable\x18\x15 \x01(\bR\funattachable\x1a9\n" +
+	"\funattachable\x18\x15 \x01(\bR\funattachable\x12;\n" +
+	"\breserved\x18\x16 \x03(\v2\x1f.shoal.v1.Network.ReservedEntryR\breserved\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rReservedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +
 	"\rEncryptionKey\x12\x1e\n" +
@@ -17004,11 +18226,17 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05owner\x18= \x01(\v2\x0f.shoal.v1.OwnerR\x05owner\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"M\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x01\n" +
 	"\tLogConfig\x12\x16\n" +
 	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x14\n" +
-	"\x05files\x18\x03 \x01(\x05R\x05files\"}\n" +
+	"\x05files\x18\x03 \x01(\x05R\x05files\x12\x10\n" +
+	"\x03tag\x18\x04 \x01(\tR\x03tag\x12\x18\n" +
+	"\aaddress\x18\x05 \x01(\tR\aaddress\x12\x1a\n" +
+	"\bfacility\x18\x06 \x01(\tR\bfacility\x12\x16\n" +
+	"\x06format\x18\a \x01(\tR\x06format\x12\x16\n" +
+	"\x06labels\x18\b \x01(\tR\x06labels\x12\x10\n" +
+	"\x03env\x18\t \x01(\tR\x03env\"}\n" +
 	"\aBlobRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -17175,7 +18403,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05since\x18\x05 \x01(\x04R\x05since\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xc4\x04\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xe3\x04\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -17196,7 +18424,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tcompleted\x18\x0f \x01(\x05R\tcompleted\x12\x1f\n" +
 	"\vto_complete\x18\x10 \x01(\x05R\n" +
 	"toComplete\x12\x1a\n" +
-	"\brevision\x18\x11 \x01(\x04R\brevision\"\x93\x01\n" +
+	"\brevision\x18\x11 \x01(\x04R\brevision\x12\x1d\n" +
+	"\n" +
+	"updated_ms\x18\x12 \x01(\x03R\tupdatedMs\"\x93\x01\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
@@ -17206,7 +18436,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\asubject\x18\x06 \x01(\tR\asubject\"9\n" +
 	"\tNodeFault\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xe0\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xf6\x01\n" +
 	"\n" +
 	"Attachment\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
@@ -17217,7 +18447,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06joined\x18\x06 \x01(\x04R\x06joined\x12\x14\n" +
 	"\x05fixed\x18\a \x01(\bR\x05fixed\x12\x10\n" +
 	"\x03mac\x18\b \x01(\tR\x03mac\x12\x18\n" +
-	"\aservice\x18\t \x01(\tR\aservice\"\x90\x02\n" +
+	"\aservice\x18\t \x01(\tR\aservice\x12\x14\n" +
+	"\x05links\x18\n" +
+	" \x03(\tR\x05links\"\x90\x02\n" +
 	"\n" +
 	"TaskStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
@@ -17235,7 +18467,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\xce\x05\n" +
+	"\t_grace_ns\"\xe6\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -17261,7 +18493,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aunready\x18\x14 \x01(\tR\aunready\x12\x1f\n" +
 	"\vvolume_note\x18\x15 \x01(\tR\n" +
 	"volumeNote\x12+\n" +
-	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\"\xdc\t\n" +
+	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\x12\x16\n" +
+	"\x06docker\x18\x17 \x01(\tR\x06docker\"\x83\n" +
+	"\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -17303,7 +18537,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\fencrypts_why\x18G \x01(\tR\vencryptsWhy\x12@\n" +
 	"\x0fencryption_keys\x18H \x03(\v2\x17.shoal.v1.EncryptionKeyR\x0eencryptionKeys\x12\x1c\n" +
 	"\tunreached\x18+ \x03(\tR\tunreached\x12-\n" +
-	"\bfindings\x18P \x03(\v2\x11.shoal.v1.FindingR\bfindings\x1a9\n" +
+	"\bfindings\x18P \x03(\v2\x11.shoal.v1.FindingR\bfindings\x12%\n" +
+	"\x0evolume_plugins\x18Q \x03(\tR\rvolumePlugins\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
@@ -17317,7 +18552,30 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"subnetSize\x12$\n" +
 	"\x0edata_path_port\x18\x04 \x01(\x05R\fdataPathPort\x12\x18\n" +
 	"\aencrypt\x18\n" +
-	" \x01(\bR\aencrypt\"\xa5\x04\n" +
+	" \x01(\bR\aencrypt\"\xf1\x01\n" +
+	"\x0fClusterSettings\x12&\n" +
+	"\ftask_history\x18\x01 \x01(\x03H\x00R\vtaskHistory\x88\x01\x01\x12)\n" +
+	"\x10snapshot_entries\x18\x02 \x01(\x04R\x0fsnapshotEntries\x12)\n" +
+	"\x10trailing_entries\x18\x03 \x01(\x04R\x0ftrailingEntries\x12\x16\n" +
+	"\x06docker\x18\x04 \x01(\tR\x06docker\x12\x18\n" +
+	"\aversion\x18\x05 \x01(\x04R\aversion\x12\x1d\n" +
+	"\n" +
+	"updated_ms\x18\x06 \x01(\x03R\tupdatedMsB\x0f\n" +
+	"\r_task_history\"\x14\n" +
+	"\x12ShowClusterRequest\"y\n" +
+	"\x13ShowClusterResponse\x12+\n" +
+	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x125\n" +
+	"\bsettings\x18\x02 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\"g\n" +
+	"\x14UpdateClusterRequest\x125\n" +
+	"\bsettings\x18\x01 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x17\n" +
+	"\x15UpdateClusterResponse\"\x99\x01\n" +
+	"\x14ChangeOwnTaskRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
+	"\x04stop\x18\x02 \x01(\v2\x19.shoal.v1.StopTaskRequestH\x00R\x04stop\x122\n" +
+	"\x05start\x18\x03 \x01(\v2\x1a.shoal.v1.StartTaskRequestH\x00R\x05startB\b\n" +
+	"\x06change\"\x17\n" +
+	"\x15ChangeOwnTaskResponse\"\xc0\x05\n" +
 	"\x14CreateNetworkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06driver\x18\x02 \x01(\tR\x06driver\x12B\n" +
@@ -17332,11 +18590,16 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	" \x01(\tR\x04node\x12\x0e\n" +
 	"\x02id\x18\v \x01(\tR\x02id\x12\x16\n" +
 	"\x06policy\x18\f \x01(\tR\x06policy\x12\"\n" +
-	"\funattachable\x18\r \x01(\bR\funattachable\x1a9\n" +
+	"\funattachable\x18\r \x01(\bR\funattachable\x12H\n" +
+	"\breserved\x18\x0e \x03(\v2,.shoal.v1.CreateNetworkRequest.ReservedEntryR\breserved\x12\x12\n" +
+	"\x04ipv6\x18\x0f \x01(\bR\x04ipv6\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rReservedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
 	"\x15CreateNetworkResponse\x12+\n" +
@@ -17347,14 +18610,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\"(\n" +
 	"\x14RemoveNetworkRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveNetworkResponse\"\xa1\x01\n" +
+	"\x15RemoveNetworkResponse\"\xb7\x01\n" +
 	"\x15ConnectNetworkRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
 	"\aaliases\x18\x03 \x03(\tR\aaliases\x12\x14\n" +
 	"\x05addrs\x18\x04 \x03(\tR\x05addrs\x12\x14\n" +
 	"\x05iface\x18\x05 \x01(\tR\x05iface\x12\x10\n" +
-	"\x03mac\x18\x06 \x01(\tR\x03mac\"i\n" +
+	"\x03mac\x18\x06 \x01(\tR\x03mac\x12\x14\n" +
+	"\x05links\x18\a \x03(\tR\x05links\"i\n" +
 	"\x16ConnectNetworkResponse\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\x12+\n" +
 	"\aservice\x18\x02 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"L\n" +
@@ -17372,7 +18636,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\"E\n" +
 	"\rEventsRequest\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x19\n" +
-	"\buntil_ms\x18\x02 \x01(\x03R\auntilMs\"\xec\x01\n" +
+	"\buntil_ms\x18\x02 \x01(\x03R\auntilMs\"\x81\x02\n" +
 	"\x05Event\x12\x13\n" +
 	"\x05at_ms\x18\x01 \x01(\x03R\x04atMs\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -17381,7 +18645,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12?\n" +
 	"\n" +
 	"attributes\x18\x06 \x03(\v2\x1f.shoal.v1.Event.AttributesEntryR\n" +
-	"attributes\x1a=\n" +
+	"attributes\x12\x13\n" +
+	"\x05at_ns\x18\a \x01(\x03R\x04atNs\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
@@ -17406,7 +18671,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\"(\n" +
 	"\x14RemoveServiceRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveServiceResponse\"\xe8\x01\n" +
+	"\x15RemoveServiceResponse\"\x80\x02\n" +
 	"\x11CreateTaskRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12&\n" +
@@ -17414,7 +18679,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bnetworks\x18\x04 \x03(\v2\x1b.shoal.v1.NetworkAttachmentR\bnetworks\x12$\n" +
 	"\x05ports\x18\x05 \x03(\v2\x0e.shoal.v1.PortR\x05ports\x12\x0e\n" +
 	"\x02id\x18\x06 \x01(\tR\x02id\x12\x14\n" +
-	"\x05later\x18\a \x01(\bR\x05later\"8\n" +
+	"\x05later\x18\a \x01(\bR\x05later\x12\x16\n" +
+	"\x06docker\x18\b \x01(\tR\x06docker\"8\n" +
 	"\x12CreateTaskResponse\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\"f\n" +
 	"\x10ListTasksRequest\x12\x12\n" +
@@ -17441,12 +18707,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"8\n" +
 	"\x12RenameTaskResponse\x12\"\n" +
-	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\"\xb3\x01\n" +
+	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\"\xcb\x01\n" +
 	"\x11UpdateTaskRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x121\n" +
 	"\tresources\x18\x02 \x01(\v2\x13.shoal.v1.ResourcesR\tresources\x12\x1d\n" +
 	"\arestart\x18\x03 \x01(\tH\x00R\arestart\x88\x01\x01\x12.\n" +
-	"\battached\x18\x04 \x01(\v2\x12.shoal.v1.AttachedR\battachedB\n" +
+	"\battached\x18\x04 \x01(\v2\x12.shoal.v1.AttachedR\battached\x12\x16\n" +
+	"\x06unlink\x18\x05 \x01(\tR\x06unlinkB\n" +
 	"\n" +
 	"\b_restart\"Q\n" +
 	"\x15ListAttachableRequest\x12\x12\n" +
@@ -17672,7 +18939,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\x8b\v\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xb2\v\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -17713,7 +18980,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"images_sum\x18\x17 \x01(\x06R\timagesSum\x12+\n" +
 	"\x06images\x18\x18 \x03(\v2\x13.shoal.v1.HeldImageR\x06images\x12A\n" +
-	"\bfindings\x18< \x03(\v2%.shoal.v1.ReportRequest.FindingsEntryR\bfindings\x1aN\n" +
+	"\bfindings\x18< \x03(\v2%.shoal.v1.ReportRequest.FindingsEntryR\bfindings\x12%\n" +
+	"\x0evolume_plugins\x18= \x03(\tR\rvolumePlugins\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
@@ -17913,14 +19181,55 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04rule\x18\x04 \x01(\tR\x04rule\"\x0e\n" +
 	"\fTasksRequest\"5\n" +
 	"\rTasksResponse\x12$\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\":\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\"9\n" +
+	"\x11LocalTasksRequest\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\bR\x04size\"\x8d\x01\n" +
+	"\x12LocalTasksResponse\x12)\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x13.shoal.v1.LocalTaskR\x05tasks\x12-\n" +
+	"\bnetworks\x18\x02 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12\x1d\n" +
+	"\n" +
+	"volume_dir\x18\x03 \x01(\tR\tvolumeDir\"\xa6\x04\n" +
+	"\tLocalTask\x12\"\n" +
+	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x1a\n" +
+	"\bhostname\x18\x03 \x01(\tR\bhostname\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18\x05 \x01(\x03R\tstartedNs\x12\x1f\n" +
+	"\vfinished_ns\x18\x06 \x01(\x03R\n" +
+	"finishedNs\x12\x1b\n" +
+	"\texit_code\x18\a \x01(\x05R\bexitCode\x12\x14\n" +
+	"\x05error\x18\b \x01(\tR\x05error\x12\x1a\n" +
+	"\brestarts\x18\t \x01(\x05R\brestarts\x12\x10\n" +
+	"\x03pid\x18\n" +
+	" \x01(\x05R\x03pid\x121\n" +
+	"\x06checks\x18\v \x03(\v2\x19.shoal.v1.LocalTask.CheckR\x06checks\x12%\n" +
+	"\x0efailing_checks\x18\f \x01(\x05R\rfailingChecks\x12\x18\n" +
+	"\asettled\x18\r \x01(\bR\asettled\x12\x12\n" +
+	"\x04size\x18\x0e \x01(\x03R\x04size\x12\x10\n" +
+	"\x03run\x18\x0f \x01(\x05R\x03run\x1an\n" +
+	"\x05Check\x12\x19\n" +
+	"\bstart_ns\x18\x01 \x01(\x03R\astartNs\x12\x15\n" +
+	"\x06end_ns\x18\x02 \x01(\x03R\x05endNs\x12\x1b\n" +
+	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
+	"\x06output\x18\x04 \x01(\tR\x06output\";\n" +
+	"\x12RecordEventRequest\x12%\n" +
+	"\x05event\x18\x01 \x01(\v2\x0f.shoal.v1.EventR\x05event\"\x15\n" +
+	"\x13RecordEventResponse\"*\n" +
+	"\x14RegistryLoginRequest\x12\x12\n" +
+	"\x04auth\x18\x01 \x01(\tR\x04auth\"\x17\n" +
+	"\x15RegistryLoginResponse\")\n" +
+	"\x11VolumeKeepRequest\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\x14\n" +
+	"\x12VolumeKeepResponse\":\n" +
 	"\fStatsRequest\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
-	"\x05drops\x18\x02 \x01(\bR\x05drops\"\x83\x06\n" +
+	"\x05drops\x18\x02 \x01(\bR\x05drops\"\xa3\x06\n" +
 	"\rStatsResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x122\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x1c.shoal.v1.StatsResponse.TaskR\x05tasks\x122\n" +
-	"\x05drops\x18\x03 \x03(\v2\x1c.shoal.v1.StatsResponse.DropR\x05drops\x1a\x8b\x04\n" +
+	"\x05drops\x18\x03 \x03(\v2\x1c.shoal.v1.StatsResponse.DropR\x05drops\x1a\xab\x04\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +
@@ -17945,7 +19254,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"writeBytes\x12\x1f\n" +
 	"\vnode_memory\x18\x10 \x01(\x04R\n" +
 	"nodeMemory\x12\x1b\n" +
-	"\tnode_cpus\x18\x11 \x01(\rR\bnodeCpusB\t\n" +
+	"\tnode_cpus\x18\x11 \x01(\rR\bnodeCpus\x12\x1e\n" +
+	"\vnode_cpu_ns\x18\x12 \x01(\x04R\tnodeCpuNsB\t\n" +
 	"\a_cpu_nsB\t\n" +
 	"\a_memoryB\a\n" +
 	"\x05_pids\x1ah\n" +
@@ -17969,13 +19279,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x10\n" +
 	"\x03vip\x18\x03 \x01(\tR\x03vip\x12\x12\n" +
 	"\x04open\x18\x04 \x01(\bR\x04open\x12<\n" +
-	"\bbackends\x18\x05 \x03(\v2 .shoal.v1.KernelResponse.BackendR\bbackends\"\xaa\x04\n" +
+	"\bbackends\x18\x05 \x03(\v2 .shoal.v1.KernelResponse.BackendR\bbackends\"\xc9\x04\n" +
 	"\vExecRequest\x123\n" +
 	"\x05start\x18\x01 \x01(\v2\x1b.shoal.v1.ExecRequest.StartH\x00R\x05start\x12\x16\n" +
 	"\x05stdin\x18\x02 \x01(\fH\x00R\x05stdin\x12\x1d\n" +
 	"\tstdin_eof\x18\x03 \x01(\bH\x00R\bstdinEof\x126\n" +
 	"\x06resize\x18\x04 \x01(\v2\x1c.shoal.v1.ExecRequest.ResizeH\x00R\x06resize\x12\x18\n" +
-	"\x06signal\x18\x05 \x01(\x05H\x00R\x06signal\x1a\xa3\x02\n" +
+	"\x06signal\x18\x05 \x01(\x05H\x00R\x06signal\x1a\xc2\x02\n" +
 	"\x05Start\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x10\n" +
@@ -17991,7 +19301,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06detach\x18\v \x01(\bR\x06detach\x12\x12\n" +
 	"\x04rest\x18\f \x01(\bR\x04rest\x12\x10\n" +
 	"\x03run\x18\r \x01(\x05R\x03run\x12\x0e\n" +
-	"\x02id\x18\x0e \x01(\tR\x02id\x1a0\n" +
+	"\x02id\x18\x0e \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"keep_input\x18\x0f \x01(\bR\tkeepInput\x1a0\n" +
 	"\x06Resize\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\x05R\x04rows\x12\x12\n" +
 	"\x04cols\x18\x02 \x01(\x05R\x04colsB\x05\n" +
@@ -18090,7 +19402,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06status\x18\x01 \x01(\v2\x14.shoal.v1.TaskStatusR\x06status\"\x15\n" +
 	"\x13SaveSnapshotRequest\"2\n" +
 	"\x14SaveSnapshotResponse\x12\x1a\n" +
-	"\bsnapshot\x18\x01 \x01(\fR\bsnapshot\"\xa9\x01\n" +
+	"\bsnapshot\x18\x01 \x01(\fR\bsnapshot\"\xb1\x02\n" +
 	"\x05Image\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03ref\x18\x02 \x01(\tR\x03ref\x12\x16\n" +
@@ -18099,7 +19411,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x15\n" +
 	"\x06in_use\x18\x06 \x03(\tR\x05inUse\x12\x18\n" +
-	"\adamaged\x18\a \x01(\bR\adamaged\"\x12\n" +
+	"\adamaged\x18\a \x01(\bR\adamaged\x123\n" +
+	"\x06labels\x18\b \x03(\v2\x1b.shoal.v1.Image.LabelsEntryR\x06labels\x12\x16\n" +
+	"\x06parent\x18\t \x01(\tR\x06parent\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x12\n" +
 	"\x10ImageListRequest\"P\n" +
 	"\x11ImageListResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12'\n" +
@@ -18174,7 +19491,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"media_type\x18\x01 \x01(\tR\tmediaType\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xea\x02\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x9a\x03\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1c.shoal.v1.Volume.LabelsEntryR\x06labels\x12\x1d\n" +
@@ -18183,21 +19500,25 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04path\x18\x04 \x01(\tR\x04path\x12\x1c\n" +
 	"\tanonymous\x18\x05 \x01(\bR\tanonymous\x12\x15\n" +
 	"\x06in_use\x18\x06 \x03(\tR\x05inUse\x127\n" +
-	"\aoptions\x18\a \x03(\v2\x1d.shoal.v1.Volume.OptionsEntryR\aoptions\x1a9\n" +
+	"\aoptions\x18\a \x03(\v2\x1d.shoal.v1.Volume.OptionsEntryR\aoptions\x12\x16\n" +
+	"\x06driver\x18\b \x01(\tR\x06driver\x12\x16\n" +
+	"\x06global\x18\t \x01(\bR\x06global\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x13\n" +
-	"\x11VolumeListRequest\"T\n" +
+	"\x11VolumeListRequest\"p\n" +
 	"\x12VolumeListResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
-	"\avolumes\x18\x02 \x03(\v2\x10.shoal.v1.VolumeR\avolumes\"\xa9\x02\n" +
+	"\avolumes\x18\x02 \x03(\v2\x10.shoal.v1.VolumeR\avolumes\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xc1\x02\n" +
 	"\x13VolumeCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
 	"\x06labels\x18\x02 \x03(\v2).shoal.v1.VolumeCreateRequest.LabelsEntryR\x06labels\x12D\n" +
-	"\aoptions\x18\x03 \x03(\v2*.shoal.v1.VolumeCreateRequest.OptionsEntryR\aoptions\x1a9\n" +
+	"\aoptions\x18\x03 \x03(\v2*.shoal.v1.VolumeCreateRequest.OptionsEntryR\aoptions\x12\x16\n" +
+	"\x06driver\x18\x04 \x01(\tR\x06driver\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -18237,7 +19558,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rUnlockRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\"\x10\n" +
 	"\x0eUnlockResponse\"\r\n" +
-	"\vInfoRequest\"\x83\x06\n" +
+	"\vInfoRequest\"\xbe\x06\n" +
 	"\fInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12&\n" +
@@ -18267,7 +19588,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10fast_path_reason\x183 \x01(\tR\x0efastPathReason\x12\x1e\n" +
 	"\n" +
 	"encryption\x184 \x01(\tR\n" +
-	"encryption\"\xc9\x02\n" +
+	"encryption\x12\x12\n" +
+	"\x04solo\x185 \x01(\bR\x04solo\x12%\n" +
+	"\x0evolume_plugins\x186 \x03(\tR\rvolumePlugins\"\x80\x03\n" +
 	"\vInitRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12#\n" +
 	"\raddress_pools\x18\x02 \x03(\tR\faddressPools\x12\x1f\n" +
@@ -18279,7 +19602,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vlisten_addr\x18\x14 \x01(\tR\n" +
 	"listenAddr\x12$\n" +
 	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12\x18\n" +
-	"\aencrypt\x18\x1e \x01(\bR\aencrypt\"\xf5\x01\n" +
+	"\aencrypt\x18\x1e \x01(\bR\aencrypt\x12\x12\n" +
+	"\x04solo\x18\x1f \x01(\bR\x04solo\x12!\n" +
+	"\fcontrol_port\x18  \x01(\x05R\vcontrolPort\"\xf5\x01\n" +
 	"\fInitResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12!\n" +
@@ -18288,7 +19613,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"unlock_key\x18\x05 \x01(\tR\tunlockKey\x12&\n" +
 	"\x04lost\x18\x06 \x03(\v2\x12.shoal.v1.NodeInfoR\x04lost\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\"\xbd\x01\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\"\xe0\x01\n" +
 	"\vJoinRequest\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\tR\x06remote\x12%\n" +
 	"\x0eadvertise_addr\x18\x02 \x01(\tR\radvertiseAddr\x12\x12\n" +
@@ -18296,7 +19621,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\tR\x05token\x12\x1f\n" +
 	"\vlisten_addr\x18\x14 \x01(\tR\n" +
 	"listenAddr\x12$\n" +
-	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\"P\n" +
+	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12!\n" +
+	"\fcontrol_port\x18\x16 \x01(\x05R\vcontrolPort\"P\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\"$\n" +
@@ -18321,7 +19647,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xee\x1c\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xde\x1e\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -18360,7 +19686,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"RemoveNode\x12\x1b.shoal.v1.RemoveNodeRequest\x1a\x1c.shoal.v1.RemoveNodeResponse\x124\n" +
 	"\x06Events\x12\x17.shoal.v1.EventsRequest\x1a\x0f.shoal.v1.Event0\x01\x12:\n" +
-	"\x05Watch\x12\x16.shoal.v1.WatchRequest\x1a\x17.shoal.v1.WatchResponse0\x01\x12D\n" +
+	"\x05Watch\x12\x16.shoal.v1.WatchRequest\x1a\x17.shoal.v1.WatchResponse0\x01\x12J\n" +
+	"\vShowCluster\x12\x1c.shoal.v1.ShowClusterRequest\x1a\x1d.shoal.v1.ShowClusterResponse\x12P\n" +
+	"\rUpdateCluster\x12\x1e.shoal.v1.UpdateClusterRequest\x1a\x1f.shoal.v1.UpdateClusterResponse\x12D\n" +
 	"\tShowToken\x12\x1a.shoal.v1.ShowTokenRequest\x1a\x1b.shoal.v1.ShowTokenResponse\x12J\n" +
 	"\vRotateToken\x12\x1c.shoal.v1.RotateTokenRequest\x1a\x1d.shoal.v1.RotateTokenResponse\x12;\n" +
 	"\x06ShowCA\x12\x17.shoal.v1.ShowCARequest\x1a\x18.shoal.v1.ShowCAResponse\x12A\n" +
@@ -18380,7 +19708,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0eListAttachable\x12\x1f.shoal.v1.ListAttachableRequest\x1a .shoal.v1.ListAttachableResponse\x12M\n" +
 	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
 	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12M\n" +
-	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse2\xeb\x13\n" +
+	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse\x12P\n" +
+	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse2\xd6\x16\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -18395,7 +19724,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tImageSave\x12\x1a.shoal.v1.ImageSaveRequest\x1a\x1b.shoal.v1.ImageSaveResponse0\x01\x12H\n" +
 	"\n" +
 	"ImageFetch\x12\x1b.shoal.v1.ImageFetchRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
-	"\tImageRead\x12\x1a.shoal.v1.ImageReadRequest\x1a\x1b.shoal.v1.ImageReadResponse0\x01\x12G\n" +
+	"\tImageRead\x12\x1a.shoal.v1.ImageReadRequest\x1a\x1b.shoal.v1.ImageReadResponse0\x01\x12P\n" +
+	"\rRegistryLogin\x12\x1e.shoal.v1.RegistryLoginRequest\x1a\x1f.shoal.v1.RegistryLoginResponse\x12G\n" +
+	"\n" +
+	"VolumeKeep\x12\x1b.shoal.v1.VolumeKeepRequest\x1a\x1c.shoal.v1.VolumeKeepResponse\x12G\n" +
 	"\n" +
 	"VolumeList\x12\x1b.shoal.v1.VolumeListRequest\x1a\x1c.shoal.v1.VolumeListResponse\x12M\n" +
 	"\fVolumeCreate\x12\x1d.shoal.v1.VolumeCreateRequest\x1a\x1e.shoal.v1.VolumeCreateResponse\x12M\n" +
@@ -18416,7 +19748,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06Export\x12\x17.shoal.v1.ExportRequest\x1a\x18.shoal.v1.ExportResponse0\x01\x12;\n" +
 	"\x06Commit\x12\x17.shoal.v1.CommitRequest\x1a\x18.shoal.v1.CommitResponse\x122\n" +
 	"\x03Top\x12\x14.shoal.v1.TopRequest\x1a\x15.shoal.v1.TopResponse\x128\n" +
-	"\x05Tasks\x12\x16.shoal.v1.TasksRequest\x1a\x17.shoal.v1.TasksResponse\x128\n" +
+	"\x05Tasks\x12\x16.shoal.v1.TasksRequest\x1a\x17.shoal.v1.TasksResponse\x12G\n" +
+	"\n" +
+	"LocalTasks\x12\x1b.shoal.v1.LocalTasksRequest\x1a\x1c.shoal.v1.LocalTasksResponse\x129\n" +
+	"\vLocalEvents\x12\x17.shoal.v1.EventsRequest\x1a\x0f.shoal.v1.Event0\x01\x12J\n" +
+	"\vRecordEvent\x12\x1c.shoal.v1.RecordEventRequest\x1a\x1d.shoal.v1.RecordEventResponse\x128\n" +
 	"\x05Stats\x12\x16.shoal.v1.StatsRequest\x1a\x17.shoal.v1.StatsResponse\x12;\n" +
 	"\x06Kernel\x12\x17.shoal.v1.KernelRequest\x1a\x18.shoal.v1.KernelResponse\x128\n" +
 	"\x05Trace\x12\x16.shoal.v1.TraceRequest\x1a\x17.shoal.v1.TraceResponse\x128\n" +
@@ -18446,7 +19782,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 271)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 291)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -18479,615 +19815,664 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*Task)(nil),                        // 28: shoal.v1.Task
 	(*NodeInfo)(nil),                    // 29: shoal.v1.NodeInfo
 	(*Cluster)(nil),                     // 30: shoal.v1.Cluster
-	(*CreateNetworkRequest)(nil),        // 31: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),       // 32: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),         // 33: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),        // 34: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),        // 35: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),       // 36: shoal.v1.RemoveNetworkResponse
-	(*ConnectNetworkRequest)(nil),       // 37: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),      // 38: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),    // 39: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),   // 40: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                // 41: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),               // 42: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),               // 43: shoal.v1.EventsRequest
-	(*Event)(nil),                       // 44: shoal.v1.Event
-	(*CreateServiceRequest)(nil),        // 45: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),       // 46: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),        // 47: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),       // 48: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),         // 49: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),        // 50: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),        // 51: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),       // 52: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),           // 53: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),          // 54: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),            // 55: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),           // 56: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),             // 57: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),            // 58: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),            // 59: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),           // 60: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),           // 61: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),          // 62: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),           // 63: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),       // 64: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),      // 65: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),         // 66: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),        // 67: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),       // 68: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),      // 69: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),         // 70: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),        // 71: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                    // 72: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),          // 73: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),            // 74: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),           // 75: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),           // 76: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),          // 77: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),           // 78: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),          // 79: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),             // 80: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),            // 81: shoal.v1.JoinNodeResponse
-	(*Certificate)(nil),                 // 82: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),     // 83: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),    // 84: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                        // 85: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),            // 86: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),           // 87: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),            // 88: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),           // 89: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),          // 90: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),         // 91: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),               // 92: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),              // 93: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),            // 94: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),           // 95: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),             // 96: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),            // 97: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),         // 98: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),        // 99: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),           // 100: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),          // 101: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),           // 102: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),          // 103: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),          // 104: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),         // 105: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),            // 106: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),           // 107: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),           // 108: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),          // 109: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),            // 110: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),           // 111: shoal.v1.TaskBlobsResponse
-	(*Change)(nil),                      // 112: shoal.v1.Change
-	(*CheckChangesRequest)(nil),         // 113: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),        // 114: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),          // 115: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),         // 116: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                       // 117: shoal.v1.Trust
-	(*GossipKey)(nil),                   // 118: shoal.v1.GossipKey
-	(*ReportRequest)(nil),               // 119: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                   // 120: shoal.v1.HeldImage
-	(*ReportResponse)(nil),              // 121: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),       // 122: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),      // 123: shoal.v1.CheckEndpointsResponse
-	(*FindImageRequest)(nil),            // 124: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),           // 125: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                  // 126: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                  // 127: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),               // 128: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),          // 129: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),         // 130: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),           // 131: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),          // 132: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),          // 133: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),         // 134: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),             // 135: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),            // 136: shoal.v1.RequestsResponse
-	(*FlowsRequest)(nil),                // 137: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 138: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 139: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 140: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                // 141: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 142: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                 // 143: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 144: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 145: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 146: shoal.v1.TasksResponse
-	(*StatsRequest)(nil),                // 147: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 148: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 149: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 150: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 151: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 152: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 153: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 154: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 155: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 156: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 157: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 158: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 159: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 160: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 161: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 162: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 163: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 164: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 165: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 166: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 167: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 168: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 169: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 170: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 171: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 172: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 173: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 174: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 175: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 176: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 177: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 178: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 179: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 180: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 181: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 182: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 183: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 184: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 185: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 186: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 187: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 188: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 189: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 190: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 191: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 192: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 193: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 194: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 195: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 196: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 197: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 198: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 199: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 200: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 201: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 202: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 203: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 204: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 205: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 206: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 207: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 208: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 209: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 210: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 211: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 212: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),           // 213: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),          // 214: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),      // 215: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 216: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 217: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 218: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 219: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 220: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 221: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 222: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 223: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 224: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 225: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 226: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 227: shoal.v1.DoctorResponse
-	nil,                                 // 228: shoal.v1.Network.LabelsEntry
-	nil,                                 // 229: shoal.v1.Network.OptionsEntry
-	nil,                                 // 230: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 231: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 232: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 233: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 234: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 235: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 236: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 237: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 238: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 239: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 240: shoal.v1.Event.AttributesEntry
-	nil,                                 // 241: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 242: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 243: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 244: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 245: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 246: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 247: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 248: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 249: shoal.v1.ReportRequest.FindingsEntry
-	(*ReportRequest_Fault)(nil),         // 250: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 251: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 252: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 253: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Image)(nil),   // 254: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 255: shoal.v1.RequestsResponse.Minute
-	(*TraceResponse_Step)(nil),          // 256: shoal.v1.TraceResponse.Step
-	(*StatsResponse_Task)(nil),          // 257: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 258: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 259: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 260: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 261: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 262: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 263: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 264: shoal.v1.ChangesResponse.Change
-	nil,                                 // 265: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 266: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 267: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 268: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 269: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 270: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 271: shoal.v1.DoctorResponse.Object
+	(*ClusterSettings)(nil),             // 31: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),          // 32: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),         // 33: shoal.v1.ShowClusterResponse
+	(*UpdateClusterRequest)(nil),        // 34: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),       // 35: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),        // 36: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),       // 37: shoal.v1.ChangeOwnTaskResponse
+	(*CreateNetworkRequest)(nil),        // 38: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),       // 39: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),         // 40: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),        // 41: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),        // 42: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),       // 43: shoal.v1.RemoveNetworkResponse
+	(*ConnectNetworkRequest)(nil),       // 44: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),      // 45: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),    // 46: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),   // 47: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                // 48: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),               // 49: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),               // 50: shoal.v1.EventsRequest
+	(*Event)(nil),                       // 51: shoal.v1.Event
+	(*CreateServiceRequest)(nil),        // 52: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),       // 53: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),        // 54: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),       // 55: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),         // 56: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),        // 57: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),        // 58: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),       // 59: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),           // 60: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),          // 61: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),            // 62: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),           // 63: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),             // 64: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),            // 65: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),            // 66: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),           // 67: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),           // 68: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),          // 69: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),           // 70: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),       // 71: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),      // 72: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),         // 73: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),        // 74: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),       // 75: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),      // 76: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),         // 77: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),        // 78: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                    // 79: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),          // 80: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),            // 81: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),           // 82: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),           // 83: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),          // 84: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),           // 85: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),          // 86: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),             // 87: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),            // 88: shoal.v1.JoinNodeResponse
+	(*Certificate)(nil),                 // 89: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),     // 90: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),    // 91: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                        // 92: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),            // 93: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),           // 94: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),            // 95: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),           // 96: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),          // 97: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),         // 98: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),               // 99: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),              // 100: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),            // 101: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),           // 102: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),             // 103: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),            // 104: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),         // 105: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),        // 106: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),           // 107: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),          // 108: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),           // 109: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),          // 110: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),          // 111: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),         // 112: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),            // 113: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),           // 114: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),           // 115: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),          // 116: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),            // 117: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),           // 118: shoal.v1.TaskBlobsResponse
+	(*Change)(nil),                      // 119: shoal.v1.Change
+	(*CheckChangesRequest)(nil),         // 120: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),        // 121: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),          // 122: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),         // 123: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                       // 124: shoal.v1.Trust
+	(*GossipKey)(nil),                   // 125: shoal.v1.GossipKey
+	(*ReportRequest)(nil),               // 126: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                   // 127: shoal.v1.HeldImage
+	(*ReportResponse)(nil),              // 128: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),       // 129: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),      // 130: shoal.v1.CheckEndpointsResponse
+	(*FindImageRequest)(nil),            // 131: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),           // 132: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                  // 133: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                  // 134: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),               // 135: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),          // 136: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),         // 137: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),           // 138: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),          // 139: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),          // 140: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),         // 141: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),             // 142: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),            // 143: shoal.v1.RequestsResponse
+	(*FlowsRequest)(nil),                // 144: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),               // 145: shoal.v1.FlowsResponse
+	(*Flow)(nil),                        // 146: shoal.v1.Flow
+	(*TraceRequest)(nil),                // 147: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                // 148: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 149: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                 // 150: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),               // 151: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                // 152: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),               // 153: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),           // 154: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),          // 155: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                   // 156: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),          // 157: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),         // 158: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),        // 159: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),       // 160: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),           // 161: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),          // 162: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                // 163: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),               // 164: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),               // 165: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),              // 166: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                 // 167: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),               // 168: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),              // 169: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                // 170: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                 // 171: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                // 172: shoal.v1.LogsResponse
+	(*CopySource)(nil),                  // 173: shoal.v1.CopySource
+	(*CopyRequest)(nil),                 // 174: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                // 175: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                 // 176: shoal.v1.KillRequest
+	(*KillResponse)(nil),                // 177: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                // 178: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),               // 179: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                // 180: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),               // 181: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),              // 182: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),             // 183: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),               // 184: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),              // 185: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),               // 186: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),              // 187: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                  // 188: shoal.v1.TopRequest
+	(*TopResponse)(nil),                 // 189: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                 // 190: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                // 191: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),         // 192: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 193: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                       // 194: shoal.v1.Image
+	(*ImageListRequest)(nil),            // 195: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),           // 196: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),            // 197: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),           // 198: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),               // 199: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),            // 200: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),           // 201: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),         // 202: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),        // 203: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),          // 204: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),           // 205: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),         // 206: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),         // 207: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),        // 208: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),            // 209: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),           // 210: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),             // 211: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),            // 212: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),            // 213: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),           // 214: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),           // 215: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),            // 216: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),           // 217: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                      // 218: shoal.v1.Volume
+	(*VolumeListRequest)(nil),           // 219: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),          // 220: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),         // 221: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),        // 222: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),         // 223: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),        // 224: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),         // 225: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),        // 226: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),         // 227: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),        // 228: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),           // 229: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),          // 230: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),      // 231: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),               // 232: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),              // 233: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                 // 234: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                // 235: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                 // 236: shoal.v1.InitRequest
+	(*InitResponse)(nil),                // 237: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                 // 238: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                // 239: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                // 240: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),               // 241: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),               // 242: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),              // 243: shoal.v1.DoctorResponse
+	nil,                                 // 244: shoal.v1.Network.LabelsEntry
+	nil,                                 // 245: shoal.v1.Network.OptionsEntry
+	nil,                                 // 246: shoal.v1.Network.ReservedEntry
+	nil,                                 // 247: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                 // 248: shoal.v1.Blob.LabelsEntry
+	nil,                                 // 249: shoal.v1.Container.SysctlsEntry
+	nil,                                 // 250: shoal.v1.Mount.LabelsEntry
+	nil,                                 // 251: shoal.v1.Mount.DriverOptsEntry
+	nil,                                 // 252: shoal.v1.ServiceSpec.LabelsEntry
+	nil,                                 // 253: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 254: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 255: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 256: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 257: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 258: shoal.v1.Event.AttributesEntry
+	nil,                                 // 259: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 260: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 261: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 262: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 263: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 264: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 265: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 266: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 267: shoal.v1.ReportRequest.FindingsEntry
+	(*ReportRequest_Fault)(nil),         // 268: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 269: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 270: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 271: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Image)(nil),   // 272: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 273: shoal.v1.RequestsResponse.Minute
+	(*TraceResponse_Step)(nil),          // 274: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 275: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 276: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 277: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 278: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 279: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 280: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 281: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 282: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 283: shoal.v1.ChangesResponse.Change
+	nil,                                 // 284: shoal.v1.Image.LabelsEntry
+	nil,                                 // 285: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 286: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 287: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 288: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 289: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 290: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 291: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	228, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	229, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	5,   // 2: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	230, // 3: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
-	15,  // 4: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
-	13,  // 5: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
-	12,  // 6: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
-	10,  // 7: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
-	10,  // 8: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
-	9,   // 9: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
-	7,   // 10: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	231, // 11: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
-	14,  // 12: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	232, // 13: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	233, // 14: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	234, // 15: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	235, // 16: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
-	6,   // 17: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
-	8,   // 18: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
-	16,  // 19: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	19,  // 20: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	19,  // 21: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	18,  // 22: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	17,  // 23: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	21,  // 24: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
-	16,  // 25: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	24,  // 26: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
-	17,  // 27: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	20,  // 28: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	8,   // 29: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	25,  // 30: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	26,  // 31: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	16,  // 32: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	24,  // 33: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	27,  // 34: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	23,  // 35: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	236, // 36: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	237, // 37: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	2,   // 38: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	23,  // 39: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	238, // 40: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	239, // 41: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	1,   // 42: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 43: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	28,  // 44: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	22,  // 45: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	28,  // 46: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	22,  // 47: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	22,  // 48: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	28,  // 49: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	240, // 50: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	17,  // 51: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	22,  // 52: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 53: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	22,  // 54: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	22,  // 55: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 56: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 57: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 58: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	28,  // 59: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	28,  // 60: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	27,  // 61: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	27,  // 62: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	28,  // 63: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	28,  // 64: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 65: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	72,  // 66: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 67: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 68: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	28,  // 69: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	53,  // 70: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	37,  // 71: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	39,  // 72: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	61,  // 73: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	63,  // 74: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	28,  // 75: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	241, // 76: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 77: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	28,  // 78: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	29,  // 79: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	242, // 80: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	29,  // 81: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 82: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	30,  // 83: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	29,  // 84: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 85: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	82,  // 86: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	117, // 87: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	85,  // 88: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	82,  // 89: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	85,  // 90: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	29,  // 91: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	243, // 92: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	243, // 93: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 94: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 95: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	244, // 96: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 97: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 98: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 99: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 100: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 101: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	31,  // 102: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 103: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 104: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 105: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 106: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	112, // 107: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	245, // 108: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	28,  // 109: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 110: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	22,  // 111: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	29,  // 112: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	30,  // 113: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	117, // 114: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	246, // 115: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	118, // 116: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 117: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	247, // 118: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	250, // 119: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	248, // 120: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 121: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	120, // 122: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	249, // 123: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	251, // 124: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	126, // 125: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	127, // 126: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	128, // 127: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	252, // 128: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	127, // 129: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	126, // 130: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	253, // 131: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	127, // 132: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	254, // 133: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	255, // 134: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	139, // 135: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	143, // 136: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	23,  // 137: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	256, // 138: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	143, // 139: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	28,  // 140: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	257, // 141: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	258, // 142: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	260, // 143: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	261, // 144: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	262, // 145: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	263, // 146: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	157, // 147: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 148: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	264, // 149: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	26,  // 150: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	178, // 151: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	183, // 152: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	183, // 153: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	178, // 154: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	265, // 155: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	266, // 156: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	202, // 157: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	267, // 158: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	268, // 159: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	202, // 160: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	269, // 161: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	29,  // 162: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 163: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 164: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	29,  // 165: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	270, // 166: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	271, // 167: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	26,  // 168: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	23,  // 169: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	259, // 170: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	157, // 171: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 172: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	31,  // 173: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	33,  // 174: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	35,  // 175: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	37,  // 176: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	39,  // 177: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	45,  // 178: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	47,  // 179: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	49,  // 180: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	51,  // 181: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	53,  // 182: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	55,  // 183: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	57,  // 184: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	59,  // 185: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	61,  // 186: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	63,  // 187: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	100, // 188: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	102, // 189: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	104, // 190: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	106, // 191: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	108, // 192: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	110, // 193: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	129, // 194: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	131, // 195: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	113, // 196: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	74,  // 197: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	76,  // 198: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	78,  // 199: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	43,  // 200: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	41,  // 201: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	88,  // 202: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	90,  // 203: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	92,  // 204: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	96,  // 205: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 206: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	94,  // 207: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	176, // 208: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	83,  // 209: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	86,  // 210: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	80,  // 211: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	98,  // 212: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	115, // 213: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	119, // 214: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	122, // 215: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	124, // 216: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	133, // 217: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	64,  // 218: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	66,  // 219: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	68,  // 220: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	70,  // 221: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	179, // 222: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	181, // 223: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	184, // 224: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	186, // 225: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	188, // 226: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	189, // 227: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	191, // 228: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	193, // 229: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	195, // 230: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	197, // 231: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	199, // 232: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	200, // 233: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	203, // 234: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	205, // 235: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	207, // 236: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	209, // 237: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	211, // 238: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	213, // 239: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	151, // 240: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	152, // 241: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	158, // 242: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	155, // 243: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	174, // 244: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	160, // 245: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	162, // 246: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	164, // 247: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	166, // 248: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	168, // 249: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	170, // 250: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	172, // 251: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	145, // 252: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	147, // 253: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	149, // 254: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	140, // 255: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	141, // 256: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	137, // 257: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	135, // 258: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	226, // 259: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	218, // 260: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	220, // 261: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	222, // 262: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	224, // 263: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	226, // 264: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	216, // 265: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	215, // 266: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	32,  // 267: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	34,  // 268: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	36,  // 269: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	38,  // 270: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	40,  // 271: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	46,  // 272: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	48,  // 273: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	50,  // 274: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	52,  // 275: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	54,  // 276: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	56,  // 277: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	58,  // 278: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	60,  // 279: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	62,  // 280: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	73,  // 281: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	101, // 282: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	103, // 283: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	105, // 284: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	107, // 285: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	109, // 286: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	111, // 287: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	130, // 288: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	132, // 289: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	114, // 290: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	75,  // 291: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	77,  // 292: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	79,  // 293: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	44,  // 294: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	42,  // 295: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	89,  // 296: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	91,  // 297: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	93,  // 298: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	97,  // 299: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 300: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	95,  // 301: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	177, // 302: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	84,  // 303: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	87,  // 304: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	81,  // 305: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	99,  // 306: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	116, // 307: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	121, // 308: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	123, // 309: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	125, // 310: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	134, // 311: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	65,  // 312: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	67,  // 313: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	69,  // 314: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	71,  // 315: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	180, // 316: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	182, // 317: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	185, // 318: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	187, // 319: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	190, // 320: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	190, // 321: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	192, // 322: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	194, // 323: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	196, // 324: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	198, // 325: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	182, // 326: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	201, // 327: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	204, // 328: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	206, // 329: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	208, // 330: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	210, // 331: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	212, // 332: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	214, // 333: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	154, // 334: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	153, // 335: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	159, // 336: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	156, // 337: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	175, // 338: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	161, // 339: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	163, // 340: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	165, // 341: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	167, // 342: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	169, // 343: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	171, // 344: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	173, // 345: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	146, // 346: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	148, // 347: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	150, // 348: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	144, // 349: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	142, // 350: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	138, // 351: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	136, // 352: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	227, // 353: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	219, // 354: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	221, // 355: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	223, // 356: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	225, // 357: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	227, // 358: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	217, // 359: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	221, // 360: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	267, // [267:361] is the sub-list for method output_type
-	173, // [173:267] is the sub-list for method input_type
-	173, // [173:173] is the sub-list for extension type_name
-	173, // [173:173] is the sub-list for extension extendee
-	0,   // [0:173] is the sub-list for field type_name
+	244, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	245, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	246, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
+	247, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
+	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
+	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
+	10,  // 8: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
+	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
+	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
+	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
+	248, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
+	249, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	250, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	251, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	252, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
+	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
+	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
+	19,  // 21: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	19,  // 22: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	18,  // 23: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	17,  // 24: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
+	21,  // 25: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	16,  // 26: shoal.v1.Service.ports:type_name -> shoal.v1.Port
+	24,  // 27: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	17,  // 28: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
+	20,  // 29: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	8,   // 30: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	25,  // 31: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	26,  // 32: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	16,  // 33: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	24,  // 34: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	27,  // 35: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	23,  // 36: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	253, // 37: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	254, // 38: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	2,   // 39: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	23,  // 40: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	30,  // 41: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	31,  // 42: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	31,  // 43: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	64,  // 44: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	66,  // 45: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	255, // 46: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	256, // 47: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	257, // 48: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	1,   // 49: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 50: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	28,  // 51: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	22,  // 52: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	28,  // 53: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	22,  // 54: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	22,  // 55: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	28,  // 56: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	258, // 57: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	17,  // 58: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	22,  // 59: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 60: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	22,  // 61: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	22,  // 62: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 63: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 64: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 65: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	28,  // 66: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	28,  // 67: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	27,  // 68: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	27,  // 69: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	28,  // 70: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	28,  // 71: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 72: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	79,  // 73: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 74: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 75: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	28,  // 76: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	60,  // 77: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	44,  // 78: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	46,  // 79: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	68,  // 80: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	70,  // 81: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	28,  // 82: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	259, // 83: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 84: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	28,  // 85: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	29,  // 86: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	260, // 87: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	29,  // 88: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	29,  // 89: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	30,  // 90: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	29,  // 91: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	29,  // 92: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	89,  // 93: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	124, // 94: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	92,  // 95: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	89,  // 96: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	92,  // 97: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	29,  // 98: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	261, // 99: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	261, // 100: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 101: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 102: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	262, // 103: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 104: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 105: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 106: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 107: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 108: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	38,  // 109: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 110: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 111: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 112: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 113: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	119, // 114: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	263, // 115: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	28,  // 116: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 117: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	22,  // 118: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	29,  // 119: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	30,  // 120: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	124, // 121: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	264, // 122: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	125, // 123: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 124: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	265, // 125: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	268, // 126: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	266, // 127: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 128: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	127, // 129: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	267, // 130: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	269, // 131: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	133, // 132: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	134, // 133: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	135, // 134: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	270, // 135: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	134, // 136: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	133, // 137: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	271, // 138: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	134, // 139: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	272, // 140: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	273, // 141: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	146, // 142: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	150, // 143: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	23,  // 144: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	274, // 145: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	150, // 146: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	28,  // 147: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	156, // 148: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 149: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	28,  // 150: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	275, // 151: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	51,  // 152: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	276, // 153: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	277, // 154: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	279, // 155: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	280, // 156: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	281, // 157: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	282, // 158: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	173, // 159: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 160: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	283, // 161: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	26,  // 162: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	284, // 163: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	194, // 164: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	199, // 165: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	199, // 166: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	194, // 167: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	285, // 168: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	286, // 169: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	218, // 170: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	287, // 171: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	288, // 172: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	218, // 173: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	289, // 174: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	29,  // 175: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	29,  // 176: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	29,  // 177: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	29,  // 178: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	290, // 179: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	291, // 180: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	26,  // 181: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	23,  // 182: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	278, // 183: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	173, // 184: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 185: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	38,  // 186: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	40,  // 187: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	42,  // 188: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	44,  // 189: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	46,  // 190: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	52,  // 191: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	54,  // 192: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	56,  // 193: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	58,  // 194: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	60,  // 195: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	62,  // 196: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	64,  // 197: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	66,  // 198: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	68,  // 199: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	70,  // 200: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	107, // 201: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	109, // 202: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	111, // 203: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	113, // 204: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	115, // 205: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	117, // 206: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	136, // 207: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	138, // 208: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	120, // 209: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	81,  // 210: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	83,  // 211: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	85,  // 212: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	50,  // 213: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	48,  // 214: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	32,  // 215: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	34,  // 216: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	95,  // 217: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	97,  // 218: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	99,  // 219: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	103, // 220: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 221: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	101, // 222: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	192, // 223: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	90,  // 224: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	93,  // 225: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	87,  // 226: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	105, // 227: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	122, // 228: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	126, // 229: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	129, // 230: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	131, // 231: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	140, // 232: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	71,  // 233: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	73,  // 234: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	75,  // 235: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	77,  // 236: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	36,  // 237: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	195, // 238: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	197, // 239: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	200, // 240: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	202, // 241: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	204, // 242: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	205, // 243: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	207, // 244: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	209, // 245: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	211, // 246: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	213, // 247: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	215, // 248: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	216, // 249: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	159, // 250: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	161, // 251: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	219, // 252: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	221, // 253: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	223, // 254: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	225, // 255: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	227, // 256: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	229, // 257: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	167, // 258: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	168, // 259: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	174, // 260: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	171, // 261: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	190, // 262: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	176, // 263: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	178, // 264: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	180, // 265: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	182, // 266: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	184, // 267: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	186, // 268: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	188, // 269: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	152, // 270: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	154, // 271: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	50,  // 272: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	157, // 273: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	163, // 274: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	165, // 275: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	147, // 276: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	148, // 277: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	144, // 278: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	142, // 279: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	242, // 280: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	234, // 281: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	236, // 282: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	238, // 283: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	240, // 284: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	242, // 285: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	232, // 286: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	231, // 287: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	39,  // 288: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	41,  // 289: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	43,  // 290: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	45,  // 291: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	47,  // 292: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	53,  // 293: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	55,  // 294: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	57,  // 295: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	59,  // 296: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	61,  // 297: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	63,  // 298: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	65,  // 299: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	67,  // 300: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	69,  // 301: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	80,  // 302: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	108, // 303: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	110, // 304: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	112, // 305: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	114, // 306: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	116, // 307: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	118, // 308: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	137, // 309: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	139, // 310: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	121, // 311: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	82,  // 312: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	84,  // 313: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	86,  // 314: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	51,  // 315: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	49,  // 316: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	33,  // 317: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	35,  // 318: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	96,  // 319: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	98,  // 320: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	100, // 321: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	104, // 322: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 323: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	102, // 324: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	193, // 325: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	91,  // 326: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	94,  // 327: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	88,  // 328: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	106, // 329: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	123, // 330: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	128, // 331: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	130, // 332: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	132, // 333: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	141, // 334: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	72,  // 335: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	74,  // 336: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	76,  // 337: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	78,  // 338: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	37,  // 339: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	196, // 340: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	198, // 341: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	201, // 342: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	203, // 343: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	206, // 344: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	206, // 345: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	208, // 346: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	210, // 347: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	212, // 348: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	214, // 349: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	198, // 350: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	217, // 351: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	160, // 352: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	162, // 353: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	220, // 354: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	222, // 355: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	224, // 356: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	226, // 357: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	228, // 358: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	230, // 359: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	170, // 360: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	169, // 361: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	175, // 362: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	172, // 363: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	191, // 364: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	177, // 365: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	179, // 366: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	181, // 367: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	183, // 368: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	185, // 369: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	187, // 370: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	189, // 371: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	153, // 372: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	155, // 373: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	51,  // 374: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	158, // 375: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	164, // 376: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	166, // 377: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	151, // 378: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	149, // 379: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	145, // 380: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	143, // 381: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	243, // 382: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	235, // 383: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	237, // 384: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	239, // 385: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	241, // 386: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	243, // 387: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	233, // 388: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	237, // 389: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	288, // [288:390] is the sub-list for method output_type
+	186, // [186:288] is the sub-list for method input_type
+	186, // [186:186] is the sub-list for extension type_name
+	186, // [186:186] is the sub-list for extension extendee
+	0,   // [0:186] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -19096,9 +20481,14 @@ func file_shoal_v1_shoal_proto_init() {
 		return
 	}
 	file_shoal_v1_shoal_proto_msgTypes[26].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[46].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[62].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[67].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[30].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[35].OneofWrappers = []any{
+		(*ChangeOwnTaskRequest_Stop)(nil),
+		(*ChangeOwnTaskRequest_Start)(nil),
+	}
+	file_shoal_v1_shoal_proto_msgTypes[53].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[69].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -19106,39 +20496,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[75].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[115].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[82].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[122].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[166].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[153].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[169].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[157].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[173].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[158].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[174].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[256].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[275].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   271,
+			NumMessages:   291,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -108,6 +108,10 @@ const (
 	ControlEventsProcedure = "/shoal.v1.Control/Events"
 	// ControlWatchProcedure is the fully-qualified name of the Control's Watch RPC.
 	ControlWatchProcedure = "/shoal.v1.Control/Watch"
+	// ControlShowClusterProcedure is the fully-qualified name of the Control's ShowCluster RPC.
+	ControlShowClusterProcedure = "/shoal.v1.Control/ShowCluster"
+	// ControlUpdateClusterProcedure is the fully-qualified name of the Control's UpdateCluster RPC.
+	ControlUpdateClusterProcedure = "/shoal.v1.Control/UpdateCluster"
 	// ControlShowTokenProcedure is the fully-qualified name of the Control's ShowToken RPC.
 	ControlShowTokenProcedure = "/shoal.v1.Control/ShowToken"
 	// ControlRotateTokenProcedure is the fully-qualified name of the Control's RotateToken RPC.
@@ -150,6 +154,8 @@ const (
 	ControlChangeAttachedProcedure = "/shoal.v1.Control/ChangeAttached"
 	// ControlOfferAddressProcedure is the fully-qualified name of the Control's OfferAddress RPC.
 	ControlOfferAddressProcedure = "/shoal.v1.Control/OfferAddress"
+	// ControlChangeOwnTaskProcedure is the fully-qualified name of the Control's ChangeOwnTask RPC.
+	ControlChangeOwnTaskProcedure = "/shoal.v1.Control/ChangeOwnTask"
 	// NodeImageListProcedure is the fully-qualified name of the Node's ImageList RPC.
 	NodeImageListProcedure = "/shoal.v1.Node/ImageList"
 	// NodeImagePullProcedure is the fully-qualified name of the Node's ImagePull RPC.
@@ -174,6 +180,10 @@ const (
 	NodeImageFetchProcedure = "/shoal.v1.Node/ImageFetch"
 	// NodeImageReadProcedure is the fully-qualified name of the Node's ImageRead RPC.
 	NodeImageReadProcedure = "/shoal.v1.Node/ImageRead"
+	// NodeRegistryLoginProcedure is the fully-qualified name of the Node's RegistryLogin RPC.
+	NodeRegistryLoginProcedure = "/shoal.v1.Node/RegistryLogin"
+	// NodeVolumeKeepProcedure is the fully-qualified name of the Node's VolumeKeep RPC.
+	NodeVolumeKeepProcedure = "/shoal.v1.Node/VolumeKeep"
 	// NodeVolumeListProcedure is the fully-qualified name of the Node's VolumeList RPC.
 	NodeVolumeListProcedure = "/shoal.v1.Node/VolumeList"
 	// NodeVolumeCreateProcedure is the fully-qualified name of the Node's VolumeCreate RPC.
@@ -212,6 +222,12 @@ const (
 	NodeTopProcedure = "/shoal.v1.Node/Top"
 	// NodeTasksProcedure is the fully-qualified name of the Node's Tasks RPC.
 	NodeTasksProcedure = "/shoal.v1.Node/Tasks"
+	// NodeLocalTasksProcedure is the fully-qualified name of the Node's LocalTasks RPC.
+	NodeLocalTasksProcedure = "/shoal.v1.Node/LocalTasks"
+	// NodeLocalEventsProcedure is the fully-qualified name of the Node's LocalEvents RPC.
+	NodeLocalEventsProcedure = "/shoal.v1.Node/LocalEvents"
+	// NodeRecordEventProcedure is the fully-qualified name of the Node's RecordEvent RPC.
+	NodeRecordEventProcedure = "/shoal.v1.Node/RecordEvent"
 	// NodeStatsProcedure is the fully-qualified name of the Node's Stats RPC.
 	NodeStatsProcedure = "/shoal.v1.Node/Stats"
 	// NodeKernelProcedure is the fully-qualified name of the Node's Kernel RPC.
@@ -283,6 +299,8 @@ type ControlClient interface {
 	// Watch streams how some services and tasks are: at first, whenever one of them is
 	// otherwise, and every second.
 	Watch(context.Context, *connect.Request[v1.WatchRequest]) (*connect.ServerStreamForClient[v1.WatchResponse], error)
+	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
+	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)
 	// Join tokens and the cluster's authority.
 	ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error)
 	RotateToken(context.Context, *connect.Request[v1.RotateTokenRequest]) (*connect.Response[v1.RotateTokenResponse], error)
@@ -315,6 +333,8 @@ type ControlClient interface {
 	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
 	// OfferAddress names a free address, and another one each time. It allocates nothing.
 	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
+	// ChangeOwnTask stops, starts or removes a task of the calling node. Workers may call it.
+	ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error)
 }
 
 // NewControlClient constructs a client for the shoal.v1.Control service. By default, it uses the
@@ -502,6 +522,18 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("Watch")),
 			connect.WithClientOptions(opts...),
 		),
+		showCluster: connect.NewClient[v1.ShowClusterRequest, v1.ShowClusterResponse](
+			httpClient,
+			baseURL+ControlShowClusterProcedure,
+			connect.WithSchema(controlMethods.ByName("ShowCluster")),
+			connect.WithClientOptions(opts...),
+		),
+		updateCluster: connect.NewClient[v1.UpdateClusterRequest, v1.UpdateClusterResponse](
+			httpClient,
+			baseURL+ControlUpdateClusterProcedure,
+			connect.WithSchema(controlMethods.ByName("UpdateCluster")),
+			connect.WithClientOptions(opts...),
+		),
 		showToken: connect.NewClient[v1.ShowTokenRequest, v1.ShowTokenResponse](
 			httpClient,
 			baseURL+ControlShowTokenProcedure,
@@ -622,6 +654,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("OfferAddress")),
 			connect.WithClientOptions(opts...),
 		),
+		changeOwnTask: connect.NewClient[v1.ChangeOwnTaskRequest, v1.ChangeOwnTaskResponse](
+			httpClient,
+			baseURL+ControlChangeOwnTaskProcedure,
+			connect.WithSchema(controlMethods.ByName("ChangeOwnTask")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -656,6 +694,8 @@ type controlClient struct {
 	removeNode        *connect.Client[v1.RemoveNodeRequest, v1.RemoveNodeResponse]
 	events            *connect.Client[v1.EventsRequest, v1.Event]
 	watch             *connect.Client[v1.WatchRequest, v1.WatchResponse]
+	showCluster       *connect.Client[v1.ShowClusterRequest, v1.ShowClusterResponse]
+	updateCluster     *connect.Client[v1.UpdateClusterRequest, v1.UpdateClusterResponse]
 	showToken         *connect.Client[v1.ShowTokenRequest, v1.ShowTokenResponse]
 	rotateToken       *connect.Client[v1.RotateTokenRequest, v1.RotateTokenResponse]
 	showCA            *connect.Client[v1.ShowCARequest, v1.ShowCAResponse]
@@ -676,6 +716,7 @@ type controlClient struct {
 	listAttached      *connect.Client[v1.ListAttachedRequest, v1.ListAttachedResponse]
 	changeAttached    *connect.Client[v1.ChangeAttachedRequest, v1.ChangeAttachedResponse]
 	offerAddress      *connect.Client[v1.OfferAddressRequest, v1.OfferAddressResponse]
+	changeOwnTask     *connect.Client[v1.ChangeOwnTaskRequest, v1.ChangeOwnTaskResponse]
 }
 
 // CreateNetwork calls shoal.v1.Control.CreateNetwork.
@@ -823,6 +864,16 @@ func (c *controlClient) Watch(ctx context.Context, req *connect.Request[v1.Watch
 	return c.watch.CallServerStream(ctx, req)
 }
 
+// ShowCluster calls shoal.v1.Control.ShowCluster.
+func (c *controlClient) ShowCluster(ctx context.Context, req *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error) {
+	return c.showCluster.CallUnary(ctx, req)
+}
+
+// UpdateCluster calls shoal.v1.Control.UpdateCluster.
+func (c *controlClient) UpdateCluster(ctx context.Context, req *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error) {
+	return c.updateCluster.CallUnary(ctx, req)
+}
+
 // ShowToken calls shoal.v1.Control.ShowToken.
 func (c *controlClient) ShowToken(ctx context.Context, req *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error) {
 	return c.showToken.CallUnary(ctx, req)
@@ -923,6 +974,11 @@ func (c *controlClient) OfferAddress(ctx context.Context, req *connect.Request[v
 	return c.offerAddress.CallUnary(ctx, req)
 }
 
+// ChangeOwnTask calls shoal.v1.Control.ChangeOwnTask.
+func (c *controlClient) ChangeOwnTask(ctx context.Context, req *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error) {
+	return c.changeOwnTask.CallUnary(ctx, req)
+}
+
 // ControlHandler is an implementation of the shoal.v1.Control service.
 type ControlHandler interface {
 	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
@@ -964,6 +1020,8 @@ type ControlHandler interface {
 	// Watch streams how some services and tasks are: at first, whenever one of them is
 	// otherwise, and every second.
 	Watch(context.Context, *connect.Request[v1.WatchRequest], *connect.ServerStream[v1.WatchResponse]) error
+	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
+	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)
 	// Join tokens and the cluster's authority.
 	ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error)
 	RotateToken(context.Context, *connect.Request[v1.RotateTokenRequest]) (*connect.Response[v1.RotateTokenResponse], error)
@@ -996,6 +1054,8 @@ type ControlHandler interface {
 	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
 	// OfferAddress names a free address, and another one each time. It allocates nothing.
 	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
+	// ChangeOwnTask stops, starts or removes a task of the calling node. Workers may call it.
+	ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error)
 }
 
 // NewControlHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -1179,6 +1239,18 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("Watch")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlShowClusterHandler := connect.NewUnaryHandler(
+		ControlShowClusterProcedure,
+		svc.ShowCluster,
+		connect.WithSchema(controlMethods.ByName("ShowCluster")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlUpdateClusterHandler := connect.NewUnaryHandler(
+		ControlUpdateClusterProcedure,
+		svc.UpdateCluster,
+		connect.WithSchema(controlMethods.ByName("UpdateCluster")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlShowTokenHandler := connect.NewUnaryHandler(
 		ControlShowTokenProcedure,
 		svc.ShowToken,
@@ -1299,6 +1371,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("OfferAddress")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlChangeOwnTaskHandler := connect.NewUnaryHandler(
+		ControlChangeOwnTaskProcedure,
+		svc.ChangeOwnTask,
+		connect.WithSchema(controlMethods.ByName("ChangeOwnTask")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/shoal.v1.Control/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ControlCreateNetworkProcedure:
@@ -1359,6 +1437,10 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlEventsHandler.ServeHTTP(w, r)
 		case ControlWatchProcedure:
 			controlWatchHandler.ServeHTTP(w, r)
+		case ControlShowClusterProcedure:
+			controlShowClusterHandler.ServeHTTP(w, r)
+		case ControlUpdateClusterProcedure:
+			controlUpdateClusterHandler.ServeHTTP(w, r)
 		case ControlShowTokenProcedure:
 			controlShowTokenHandler.ServeHTTP(w, r)
 		case ControlRotateTokenProcedure:
@@ -1399,6 +1481,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlChangeAttachedHandler.ServeHTTP(w, r)
 		case ControlOfferAddressProcedure:
 			controlOfferAddressHandler.ServeHTTP(w, r)
+		case ControlChangeOwnTaskProcedure:
+			controlChangeOwnTaskHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -1524,6 +1608,14 @@ func (UnimplementedControlHandler) Watch(context.Context, *connect.Request[v1.Wa
 	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.Watch is not implemented"))
 }
 
+func (UnimplementedControlHandler) ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowCluster is not implemented"))
+}
+
+func (UnimplementedControlHandler) UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateCluster is not implemented"))
+}
+
 func (UnimplementedControlHandler) ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowToken is not implemented"))
 }
@@ -1604,6 +1696,10 @@ func (UnimplementedControlHandler) OfferAddress(context.Context, *connect.Reques
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.OfferAddress is not implemented"))
 }
 
+func (UnimplementedControlHandler) ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ChangeOwnTask is not implemented"))
+}
+
 // NodeClient is a client for the shoal.v1.Node service.
 type NodeClient interface {
 	// Images and volumes of the node.
@@ -1622,6 +1718,10 @@ type NodeClient interface {
 	ImageFetch(context.Context, *connect.Request[v1.ImageFetchRequest]) (*connect.ServerStreamForClient[v1.ImagePullResponse], error)
 	// ImageRead sends a part of an image to another node.
 	ImageRead(context.Context, *connect.Request[v1.ImageReadRequest]) (*connect.ServerStreamForClient[v1.ImageReadResponse], error)
+	// RegistryLogin tries a login at its registry. It keeps nothing.
+	RegistryLogin(context.Context, *connect.Request[v1.RegistryLoginRequest]) (*connect.Response[v1.RegistryLoginResponse], error)
+	// VolumeKeep has volumes without a name outlast their task.
+	VolumeKeep(context.Context, *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error)
 	VolumeList(context.Context, *connect.Request[v1.VolumeListRequest]) (*connect.Response[v1.VolumeListResponse], error)
 	VolumeCreate(context.Context, *connect.Request[v1.VolumeCreateRequest]) (*connect.Response[v1.VolumeCreateResponse], error)
 	VolumeRemove(context.Context, *connect.Request[v1.VolumeRemoveRequest]) (*connect.Response[v1.VolumeRemoveResponse], error)
@@ -1655,6 +1755,12 @@ type NodeClient interface {
 	// Tasks are those that the node runs, as it sees them: the managers needn't
 	// answer for that.
 	Tasks(context.Context, *connect.Request[v1.TasksRequest]) (*connect.Response[v1.TasksResponse], error)
+	// LocalTasks are all tasks of the node, also those that don't run, with what only the node knows of them.
+	LocalTasks(context.Context, *connect.Request[v1.LocalTasksRequest]) (*connect.Response[v1.LocalTasksResponse], error)
+	// LocalEvents streams what happens to the node's containers, images and volumes, in Docker's words.
+	LocalEvents(context.Context, *connect.Request[v1.EventsRequest]) (*connect.ServerStreamForClient[v1.Event], error)
+	// RecordEvent adds an event to those of LocalEvents.
+	RecordEvent(context.Context, *connect.Request[v1.RecordEventRequest]) (*connect.Response[v1.RecordEventResponse], error)
 	// Stats tells what the node's tasks have sent and received.
 	Stats(context.Context, *connect.Request[v1.StatsRequest]) (*connect.Response[v1.StatsResponse], error)
 	// Kernel tells what the node's kernel holds of virtual IPs.
@@ -1753,6 +1859,18 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			httpClient,
 			baseURL+NodeImageReadProcedure,
 			connect.WithSchema(nodeMethods.ByName("ImageRead")),
+			connect.WithClientOptions(opts...),
+		),
+		registryLogin: connect.NewClient[v1.RegistryLoginRequest, v1.RegistryLoginResponse](
+			httpClient,
+			baseURL+NodeRegistryLoginProcedure,
+			connect.WithSchema(nodeMethods.ByName("RegistryLogin")),
+			connect.WithClientOptions(opts...),
+		),
+		volumeKeep: connect.NewClient[v1.VolumeKeepRequest, v1.VolumeKeepResponse](
+			httpClient,
+			baseURL+NodeVolumeKeepProcedure,
+			connect.WithSchema(nodeMethods.ByName("VolumeKeep")),
 			connect.WithClientOptions(opts...),
 		),
 		volumeList: connect.NewClient[v1.VolumeListRequest, v1.VolumeListResponse](
@@ -1869,6 +1987,24 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("Tasks")),
 			connect.WithClientOptions(opts...),
 		),
+		localTasks: connect.NewClient[v1.LocalTasksRequest, v1.LocalTasksResponse](
+			httpClient,
+			baseURL+NodeLocalTasksProcedure,
+			connect.WithSchema(nodeMethods.ByName("LocalTasks")),
+			connect.WithClientOptions(opts...),
+		),
+		localEvents: connect.NewClient[v1.EventsRequest, v1.Event](
+			httpClient,
+			baseURL+NodeLocalEventsProcedure,
+			connect.WithSchema(nodeMethods.ByName("LocalEvents")),
+			connect.WithClientOptions(opts...),
+		),
+		recordEvent: connect.NewClient[v1.RecordEventRequest, v1.RecordEventResponse](
+			httpClient,
+			baseURL+NodeRecordEventProcedure,
+			connect.WithSchema(nodeMethods.ByName("RecordEvent")),
+			connect.WithClientOptions(opts...),
+		),
 		stats: connect.NewClient[v1.StatsRequest, v1.StatsResponse](
 			httpClient,
 			baseURL+NodeStatsProcedure,
@@ -1916,44 +2052,49 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 
 // nodeClient implements NodeClient.
 type nodeClient struct {
-	imageList    *connect.Client[v1.ImageListRequest, v1.ImageListResponse]
-	imagePull    *connect.Client[v1.ImagePullRequest, v1.ImagePullResponse]
-	imagePush    *connect.Client[v1.ImagePushRequest, v1.ImagePushResponse]
-	imageResolve *connect.Client[v1.ImageResolveRequest, v1.ImageResolveResponse]
-	imageRemove  *connect.Client[v1.ImageRemoveRequest, v1.ImageRemoveResponse]
-	imagePrune   *connect.Client[v1.ImagePruneRequest, v1.ImageRemoveResponse]
-	imageInspect *connect.Client[v1.ImageInspectRequest, v1.ImageInspectResponse]
-	imageLoad    *connect.Client[v1.ImageLoadRequest, v1.ImageLoadResponse]
-	imageTag     *connect.Client[v1.ImageTagRequest, v1.ImageTagResponse]
-	imageSave    *connect.Client[v1.ImageSaveRequest, v1.ImageSaveResponse]
-	imageFetch   *connect.Client[v1.ImageFetchRequest, v1.ImagePullResponse]
-	imageRead    *connect.Client[v1.ImageReadRequest, v1.ImageReadResponse]
-	volumeList   *connect.Client[v1.VolumeListRequest, v1.VolumeListResponse]
-	volumeCreate *connect.Client[v1.VolumeCreateRequest, v1.VolumeCreateResponse]
-	volumeRemove *connect.Client[v1.VolumeRemoveRequest, v1.VolumeRemoveResponse]
-	volumeExport *connect.Client[v1.VolumeExportRequest, v1.VolumeExportResponse]
-	volumeImport *connect.Client[v1.VolumeImportRequest, v1.VolumeImportResponse]
-	volumeRead   *connect.Client[v1.VolumeReadRequest, v1.VolumeReadResponse]
-	exec         *connect.Client[v1.ExecRequest, v1.ExecResponse]
-	signal       *connect.Client[v1.SignalRequest, v1.SignalResponse]
-	copy         *connect.Client[v1.CopyRequest, v1.CopyResponse]
-	logs         *connect.Client[v1.LogsRequest, v1.LogsResponse]
-	wait         *connect.Client[v1.WaitRequest, v1.WaitResponse]
-	kill         *connect.Client[v1.KillRequest, v1.KillResponse]
-	pause        *connect.Client[v1.PauseRequest, v1.PauseResponse]
-	limit        *connect.Client[v1.LimitRequest, v1.LimitResponse]
-	changes      *connect.Client[v1.ChangesRequest, v1.ChangesResponse]
-	export       *connect.Client[v1.ExportRequest, v1.ExportResponse]
-	commit       *connect.Client[v1.CommitRequest, v1.CommitResponse]
-	top          *connect.Client[v1.TopRequest, v1.TopResponse]
-	tasks        *connect.Client[v1.TasksRequest, v1.TasksResponse]
-	stats        *connect.Client[v1.StatsRequest, v1.StatsResponse]
-	kernel       *connect.Client[v1.KernelRequest, v1.KernelResponse]
-	trace        *connect.Client[v1.TraceRequest, v1.TraceResponse]
-	probe        *connect.Client[v1.ProbeRequest, v1.ProbeResponse]
-	flows        *connect.Client[v1.FlowsRequest, v1.FlowsResponse]
-	requests     *connect.Client[v1.RequestsRequest, v1.RequestsResponse]
-	examine      *connect.Client[v1.DoctorRequest, v1.DoctorResponse]
+	imageList     *connect.Client[v1.ImageListRequest, v1.ImageListResponse]
+	imagePull     *connect.Client[v1.ImagePullRequest, v1.ImagePullResponse]
+	imagePush     *connect.Client[v1.ImagePushRequest, v1.ImagePushResponse]
+	imageResolve  *connect.Client[v1.ImageResolveRequest, v1.ImageResolveResponse]
+	imageRemove   *connect.Client[v1.ImageRemoveRequest, v1.ImageRemoveResponse]
+	imagePrune    *connect.Client[v1.ImagePruneRequest, v1.ImageRemoveResponse]
+	imageInspect  *connect.Client[v1.ImageInspectRequest, v1.ImageInspectResponse]
+	imageLoad     *connect.Client[v1.ImageLoadRequest, v1.ImageLoadResponse]
+	imageTag      *connect.Client[v1.ImageTagRequest, v1.ImageTagResponse]
+	imageSave     *connect.Client[v1.ImageSaveRequest, v1.ImageSaveResponse]
+	imageFetch    *connect.Client[v1.ImageFetchRequest, v1.ImagePullResponse]
+	imageRead     *connect.Client[v1.ImageReadRequest, v1.ImageReadResponse]
+	registryLogin *connect.Client[v1.RegistryLoginRequest, v1.RegistryLoginResponse]
+	volumeKeep    *connect.Client[v1.VolumeKeepRequest, v1.VolumeKeepResponse]
+	volumeList    *connect.Client[v1.VolumeListRequest, v1.VolumeListResponse]
+	volumeCreate  *connect.Client[v1.VolumeCreateRequest, v1.VolumeCreateResponse]
+	volumeRemove  *connect.Client[v1.VolumeRemoveRequest, v1.VolumeRemoveResponse]
+	volumeExport  *connect.Client[v1.VolumeExportRequest, v1.VolumeExportResponse]
+	volumeImport  *connect.Client[v1.VolumeImportRequest, v1.VolumeImportResponse]
+	volumeRead    *connect.Client[v1.VolumeReadRequest, v1.VolumeReadResponse]
+	exec          *connect.Client[v1.ExecRequest, v1.ExecResponse]
+	signal        *connect.Client[v1.SignalRequest, v1.SignalResponse]
+	copy          *connect.Client[v1.CopyRequest, v1.CopyResponse]
+	logs          *connect.Client[v1.LogsRequest, v1.LogsResponse]
+	wait          *connect.Client[v1.WaitRequest, v1.WaitResponse]
+	kill          *connect.Client[v1.KillRequest, v1.KillResponse]
+	pause         *connect.Client[v1.PauseRequest, v1.PauseResponse]
+	limit         *connect.Client[v1.LimitRequest, v1.LimitResponse]
+	changes       *connect.Client[v1.ChangesRequest, v1.ChangesResponse]
+	export        *connect.Client[v1.ExportRequest, v1.ExportResponse]
+	commit        *connect.Client[v1.CommitRequest, v1.CommitResponse]
+	top           *connect.Client[v1.TopRequest, v1.TopResponse]
+	tasks         *connect.Client[v1.TasksRequest, v1.TasksResponse]
+	localTasks    *connect.Client[v1.LocalTasksRequest, v1.LocalTasksResponse]
+	localEvents   *connect.Client[v1.EventsRequest, v1.Event]
+	recordEvent   *connect.Client[v1.RecordEventRequest, v1.RecordEventResponse]
+	stats         *connect.Client[v1.StatsRequest, v1.StatsResponse]
+	kernel        *connect.Client[v1.KernelRequest, v1.KernelResponse]
+	trace         *connect.Client[v1.TraceRequest, v1.TraceResponse]
+	probe         *connect.Client[v1.ProbeRequest, v1.ProbeResponse]
+	flows         *connect.Client[v1.FlowsRequest, v1.FlowsResponse]
+	requests      *connect.Client[v1.RequestsRequest, v1.RequestsResponse]
+	examine       *connect.Client[v1.DoctorRequest, v1.DoctorResponse]
 }
 
 // ImageList calls shoal.v1.Node.ImageList.
@@ -2014,6 +2155,16 @@ func (c *nodeClient) ImageFetch(ctx context.Context, req *connect.Request[v1.Ima
 // ImageRead calls shoal.v1.Node.ImageRead.
 func (c *nodeClient) ImageRead(ctx context.Context, req *connect.Request[v1.ImageReadRequest]) (*connect.ServerStreamForClient[v1.ImageReadResponse], error) {
 	return c.imageRead.CallServerStream(ctx, req)
+}
+
+// RegistryLogin calls shoal.v1.Node.RegistryLogin.
+func (c *nodeClient) RegistryLogin(ctx context.Context, req *connect.Request[v1.RegistryLoginRequest]) (*connect.Response[v1.RegistryLoginResponse], error) {
+	return c.registryLogin.CallUnary(ctx, req)
+}
+
+// VolumeKeep calls shoal.v1.Node.VolumeKeep.
+func (c *nodeClient) VolumeKeep(ctx context.Context, req *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error) {
+	return c.volumeKeep.CallUnary(ctx, req)
 }
 
 // VolumeList calls shoal.v1.Node.VolumeList.
@@ -2111,6 +2262,21 @@ func (c *nodeClient) Tasks(ctx context.Context, req *connect.Request[v1.TasksReq
 	return c.tasks.CallUnary(ctx, req)
 }
 
+// LocalTasks calls shoal.v1.Node.LocalTasks.
+func (c *nodeClient) LocalTasks(ctx context.Context, req *connect.Request[v1.LocalTasksRequest]) (*connect.Response[v1.LocalTasksResponse], error) {
+	return c.localTasks.CallUnary(ctx, req)
+}
+
+// LocalEvents calls shoal.v1.Node.LocalEvents.
+func (c *nodeClient) LocalEvents(ctx context.Context, req *connect.Request[v1.EventsRequest]) (*connect.ServerStreamForClient[v1.Event], error) {
+	return c.localEvents.CallServerStream(ctx, req)
+}
+
+// RecordEvent calls shoal.v1.Node.RecordEvent.
+func (c *nodeClient) RecordEvent(ctx context.Context, req *connect.Request[v1.RecordEventRequest]) (*connect.Response[v1.RecordEventResponse], error) {
+	return c.recordEvent.CallUnary(ctx, req)
+}
+
 // Stats calls shoal.v1.Node.Stats.
 func (c *nodeClient) Stats(ctx context.Context, req *connect.Request[v1.StatsRequest]) (*connect.Response[v1.StatsResponse], error) {
 	return c.stats.CallUnary(ctx, req)
@@ -2164,6 +2330,10 @@ type NodeHandler interface {
 	ImageFetch(context.Context, *connect.Request[v1.ImageFetchRequest], *connect.ServerStream[v1.ImagePullResponse]) error
 	// ImageRead sends a part of an image to another node.
 	ImageRead(context.Context, *connect.Request[v1.ImageReadRequest], *connect.ServerStream[v1.ImageReadResponse]) error
+	// RegistryLogin tries a login at its registry. It keeps nothing.
+	RegistryLogin(context.Context, *connect.Request[v1.RegistryLoginRequest]) (*connect.Response[v1.RegistryLoginResponse], error)
+	// VolumeKeep has volumes without a name outlast their task.
+	VolumeKeep(context.Context, *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error)
 	VolumeList(context.Context, *connect.Request[v1.VolumeListRequest]) (*connect.Response[v1.VolumeListResponse], error)
 	VolumeCreate(context.Context, *connect.Request[v1.VolumeCreateRequest]) (*connect.Response[v1.VolumeCreateResponse], error)
 	VolumeRemove(context.Context, *connect.Request[v1.VolumeRemoveRequest]) (*connect.Response[v1.VolumeRemoveResponse], error)
@@ -2197,6 +2367,12 @@ type NodeHandler interface {
 	// Tasks are those that the node runs, as it sees them: the managers needn't
 	// answer for that.
 	Tasks(context.Context, *connect.Request[v1.TasksRequest]) (*connect.Response[v1.TasksResponse], error)
+	// LocalTasks are all tasks of the node, also those that don't run, with what only the node knows of them.
+	LocalTasks(context.Context, *connect.Request[v1.LocalTasksRequest]) (*connect.Response[v1.LocalTasksResponse], error)
+	// LocalEvents streams what happens to the node's containers, images and volumes, in Docker's words.
+	LocalEvents(context.Context, *connect.Request[v1.EventsRequest], *connect.ServerStream[v1.Event]) error
+	// RecordEvent adds an event to those of LocalEvents.
+	RecordEvent(context.Context, *connect.Request[v1.RecordEventRequest]) (*connect.Response[v1.RecordEventResponse], error)
 	// Stats tells what the node's tasks have sent and received.
 	Stats(context.Context, *connect.Request[v1.StatsRequest]) (*connect.Response[v1.StatsResponse], error)
 	// Kernel tells what the node's kernel holds of virtual IPs.
@@ -2291,6 +2467,18 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeImageReadProcedure,
 		svc.ImageRead,
 		connect.WithSchema(nodeMethods.ByName("ImageRead")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeRegistryLoginHandler := connect.NewUnaryHandler(
+		NodeRegistryLoginProcedure,
+		svc.RegistryLogin,
+		connect.WithSchema(nodeMethods.ByName("RegistryLogin")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeVolumeKeepHandler := connect.NewUnaryHandler(
+		NodeVolumeKeepProcedure,
+		svc.VolumeKeep,
+		connect.WithSchema(nodeMethods.ByName("VolumeKeep")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeVolumeListHandler := connect.NewUnaryHandler(
@@ -2407,6 +2595,24 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("Tasks")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeLocalTasksHandler := connect.NewUnaryHandler(
+		NodeLocalTasksProcedure,
+		svc.LocalTasks,
+		connect.WithSchema(nodeMethods.ByName("LocalTasks")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeLocalEventsHandler := connect.NewServerStreamHandler(
+		NodeLocalEventsProcedure,
+		svc.LocalEvents,
+		connect.WithSchema(nodeMethods.ByName("LocalEvents")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeRecordEventHandler := connect.NewUnaryHandler(
+		NodeRecordEventProcedure,
+		svc.RecordEvent,
+		connect.WithSchema(nodeMethods.ByName("RecordEvent")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeStatsHandler := connect.NewUnaryHandler(
 		NodeStatsProcedure,
 		svc.Stats,
@@ -2475,6 +2681,10 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeImageFetchHandler.ServeHTTP(w, r)
 		case NodeImageReadProcedure:
 			nodeImageReadHandler.ServeHTTP(w, r)
+		case NodeRegistryLoginProcedure:
+			nodeRegistryLoginHandler.ServeHTTP(w, r)
+		case NodeVolumeKeepProcedure:
+			nodeVolumeKeepHandler.ServeHTTP(w, r)
 		case NodeVolumeListProcedure:
 			nodeVolumeListHandler.ServeHTTP(w, r)
 		case NodeVolumeCreateProcedure:
@@ -2513,6 +2723,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeTopHandler.ServeHTTP(w, r)
 		case NodeTasksProcedure:
 			nodeTasksHandler.ServeHTTP(w, r)
+		case NodeLocalTasksProcedure:
+			nodeLocalTasksHandler.ServeHTTP(w, r)
+		case NodeLocalEventsProcedure:
+			nodeLocalEventsHandler.ServeHTTP(w, r)
+		case NodeRecordEventProcedure:
+			nodeRecordEventHandler.ServeHTTP(w, r)
 		case NodeStatsProcedure:
 			nodeStatsHandler.ServeHTTP(w, r)
 		case NodeKernelProcedure:
@@ -2582,6 +2798,14 @@ func (UnimplementedNodeHandler) ImageFetch(context.Context, *connect.Request[v1.
 
 func (UnimplementedNodeHandler) ImageRead(context.Context, *connect.Request[v1.ImageReadRequest], *connect.ServerStream[v1.ImageReadResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.ImageRead is not implemented"))
+}
+
+func (UnimplementedNodeHandler) RegistryLogin(context.Context, *connect.Request[v1.RegistryLoginRequest]) (*connect.Response[v1.RegistryLoginResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.RegistryLogin is not implemented"))
+}
+
+func (UnimplementedNodeHandler) VolumeKeep(context.Context, *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.VolumeKeep is not implemented"))
 }
 
 func (UnimplementedNodeHandler) VolumeList(context.Context, *connect.Request[v1.VolumeListRequest]) (*connect.Response[v1.VolumeListResponse], error) {
@@ -2658,6 +2882,18 @@ func (UnimplementedNodeHandler) Top(context.Context, *connect.Request[v1.TopRequ
 
 func (UnimplementedNodeHandler) Tasks(context.Context, *connect.Request[v1.TasksRequest]) (*connect.Response[v1.TasksResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Tasks is not implemented"))
+}
+
+func (UnimplementedNodeHandler) LocalTasks(context.Context, *connect.Request[v1.LocalTasksRequest]) (*connect.Response[v1.LocalTasksResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.LocalTasks is not implemented"))
+}
+
+func (UnimplementedNodeHandler) LocalEvents(context.Context, *connect.Request[v1.EventsRequest], *connect.ServerStream[v1.Event]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.LocalEvents is not implemented"))
+}
+
+func (UnimplementedNodeHandler) RecordEvent(context.Context, *connect.Request[v1.RecordEventRequest]) (*connect.Response[v1.RecordEventResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.RecordEvent is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Stats(context.Context, *connect.Request[v1.StatsRequest]) (*connect.Response[v1.StatsResponse], error) {

@@ -29,7 +29,7 @@ var Commands = []Hint{
 	{"swarm ca", "use 'shoal ca show' and 'shoal ca rotate'"},
 	{"swarm unlock", "use 'shoal unlock'"},
 	{"swarm unlock-key", "use 'shoal unlock-key', with --rotate for another"},
-	{"swarm update", "what 'shoal init' sets stays; nodes change by 'shoal node update'"},
+	{"swarm update", "use 'docker swarm update'" + atSocket},
 
 	{"compose", "use 'shoal stack deploy' with the same file"},
 
@@ -74,7 +74,7 @@ var Commands = []Hint{
 	{"scout", otherTool},
 	{"search", otherTool},
 
-	{"plugin", "there are no plugins"},
+	{"plugin", "no plugins can be installed: run a volume plugin as a program, with its socket in /run/docker/plugins"},
 	{"checkpoint", "there are no checkpoints"},
 	{"context", "name another agent's socket with '--socket PATH' or $SHOAL_SOCKET"},
 

@@ -35,12 +35,15 @@ var flagSamples = map[string][]string{
 			"volume-opt=type=tmpfs,volume-opt=device=tmpfs",
 		"type=tmpfs,target=/t,tmpfs-size=1m,tmpfs-mode=700",
 	},
-	"tmpfs":          {"/t:noexec"},
-	"publish":        {"published=53,target=54,protocol=udp,mode=host,addr=192.0.2.7", "target=80,nat=true"},
-	"network":        {"name=other,alias=www,ip=192.0.2.7"},
-	"secret":         {"source=pw,target=file,uid=7,gid=8,mode=0400"},
-	"config":         {"source=site,target=/file,uid=7,gid=8,mode=0400"},
-	"log-opt":        {"max-size=7m", "max-file=7"},
+	"tmpfs":   {"/t:noexec"},
+	"publish": {"published=53,target=54,protocol=udp,mode=host,addr=192.0.2.7", "target=80,nat=true"},
+	"network": {"name=other,alias=www,ip=192.0.2.7"},
+	"secret":  {"source=pw,target=file,uid=7,gid=8,mode=0400"},
+	"config":  {"source=site,target=/file,uid=7,gid=8,mode=0400"},
+	"log-opt": {
+		"max-size=7m", "max-file=7", "tag=x", "labels=a", "env=A", "syslog-address=udp://h", "syslog-facility=mail",
+		"syslog-format=rfc5424",
+	},
 	"security-opt":   {"no-new-privileges"},
 	"ulimit":         {"nofile=7:8"},
 	"sysctl":         {"net.core.somaxconn=7"},
@@ -55,6 +58,8 @@ var bases = [][]string{
 	strings.Fields("--name web --network app --mount source=data,target=/data r.test/web"),
 	strings.Fields("--name web --network app --mode replicated-job r.test/web"),
 	strings.Fields("--name web --network app --attach label=web"),
+	strings.Fields("--name web --log-driver syslog r.test/web"),
+	strings.Fields("--name web --log-driver journald r.test/web"),
 }
 
 // TestMain keeps the user's logins from the tests, and gives them one for the registry r.test.
@@ -167,14 +172,15 @@ func flagExamples(t *testing.T, command serviceflags.Command,
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
 		const enough = 3 // one of them differs from Shoal's default and from Swarm's
 		found := 0
-		for i := 0; i < len(bases) && found == 0; i++ {
+		all := flag.Name == "log-opt" // each value sets another field, and some need a driver
+		for i := 0; i < len(bases) && (found == 0 || all); i++ {
 			for _, value := range valuesFor(flag) {
 				after, err := apply(bases[i], "--"+flag.Name+"="+value)
 				if err != nil || reflect.DeepEqual(after, specs[i]) {
 					continue
 				}
 				out = append(out, example{flag.Name, value, specs[i], after})
-				if found++; found == enough {
+				if found++; found == enough && !all {
 					break
 				}
 			}

@@ -1,6 +1,7 @@
 package volumecmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -35,7 +36,15 @@ type volumeRow struct {
 }
 
 func toVolumeRow(v *shoalv1.Volume, node string) volumeRow {
-	return volumeRow{Name: v.Name, Driver: "local", Mountpoint: v.Path, CreatedAt: time.UnixMilli(v.CreatedMs).UTC(), Labels: v.Labels, Scope: "local", Options: v.Options, Node: node, InUse: v.InUse}
+	scope := "local"
+	if v.GetGlobal() {
+		scope = "global"
+	}
+	return volumeRow{
+		Name: v.GetName(), Driver: cmp.Or(v.GetDriver(), "local"), Mountpoint: v.GetPath(), Labels: v.GetLabels(),
+		CreatedAt: time.UnixMilli(v.GetCreatedMs()).UTC(), Scope: scope, Options: v.GetOptions(), Node: node,
+		InUse: v.GetInUse(),
+	}
 }
 
 func volumeCreate(c *cli.Env) *cobra.Command {
@@ -60,7 +69,7 @@ func volumeCreate(c *cli.Env) *cobra.Command {
 			}
 			opts, err := keyvalue.Labels(optArgs)
 			if err == nil {
-				err = spec.ValidateVolumeOptions(opts)
+				err = spec.ValidateDriverOptions(driver, opts)
 			}
 			if err != nil {
 				return cli.UsageError(cmd, err)
@@ -69,15 +78,20 @@ func volumeCreate(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			resp, err := c.Node().VolumeCreate(cmd.Context(), client.ForNode(&shoalv1.VolumeCreateRequest{Name: name, Labels: l, Options: opts}, id))
+			req := &shoalv1.VolumeCreateRequest{Name: name, Labels: l, Options: opts, Driver: spec.VolumePlugin(driver)}
+			resp, err := c.Node().VolumeCreate(cmd.Context(), client.ForNode(req, id))
 			if err != nil {
 				return err
+			}
+			if made := resp.Msg.GetVolume(); req.GetDriver() != "" && made.GetDriver() == "" {
+				return fmt.Errorf("the node has made %s a local volume: upgrade Shoal there, and remove it", made.GetName())
 			}
 			fmt.Fprintln(c.Out, resp.Msg.Volume.Name)
 			return nil
 		}}
-	cmd.Flags().StringVarP(&driver, "driver", "d", "local", "volume driver; only local is supported")
-	cmd.Flags().StringArrayVarP(&optArgs, "opt", "o", nil, "driver option: type=, device= or o=, as in mount(8) (repeatable)")
+	cmd.Flags().StringVarP(&driver, "driver", "d", "local", "volume driver: local, or the name of a volume plugin")
+	cmd.Flags().StringArrayVarP(&optArgs, "opt", "o", nil,
+		"driver option (repeatable); of local: type=, device= or o=, as in mount(8)")
 	cmd.Flags().StringArrayVar(&labelArgs, "label", nil, "set a label, KEY=VALUE (repeatable)")
 	cmd.Flags().StringVar(&name, "name", "", "volume name (same as the VOLUME argument)")
 	c.OnNode(cmd, &node)
@@ -150,14 +164,14 @@ func volumePrune(c *cli.Env) *cobra.Command {
 	var node string
 	var all, force bool
 	cmd := &cobra.Command{Use: "prune", Short: "Remove unused volumes", Example: "  shoal volume prune -a", Args: cli.Exactly(0),
-		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes.",
+		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes. It never deletes the volumes of plugins, which other nodes may use.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			id, resp, err := volumesOf(c, cmd, node)
 			if err != nil {
 				return err
 			}
 			for _, v := range resp.Volumes {
-				if len(v.InUse) > 0 || !v.Anonymous && !all {
+				if len(v.InUse) > 0 || !v.Anonymous && !all || v.GetDriver() != "" {
 					continue
 				}
 				if _, err := c.Node().VolumeRemove(cmd.Context(), client.ForNode(&shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}, id)); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/internal/quiet"
 	"github.com/shoalnet/shoal/runtime/container"
 	"github.com/shoalnet/shoal/runtime/ulimit"
+	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -153,6 +154,11 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringVar(&cfg.SocketGroup, "socket-group", agent.DefaultSocketGroup, "group allowed to use the agent's socket (equivalent to root on the cluster); if the group doesn't exist, only root can")
 	f.StringVar(&cfg.DockerSocket, "docker-socket", "", "socket to serve Docker's API on, for the docker command; none: don't serve it (default: docker.sock in --run-dir)")
 	f.StringVar(&dockerEngine, "docker-engine", "", "socket of this machine's Docker Engine, whose containers can use Shoal's networks; off: leave Docker alone (default "+engine.DefaultHost+"; with another --instance: off)")
+	cfg.Volumes = &volume.Store{}
+	f.StringArrayVar(&cfg.Volumes.PluginDirs, "plugin-dir", volume.DefaultPluginDirs(),
+		"directory with the sockets of volume plugins, or .spec files that name them (repeatable; default: "+
+			strings.Join(volume.DefaultPluginDirs(), ", ")+")")
+	f.Lookup("plugin-dir").DefValue = "[]" // as one word it would be too long for the help's lines
 	f.StringVar(&cfg.MetricsAddr, "metrics-addr", "", "ADDRESS:PORT to serve Prometheus metrics on, without authentication (default: only on the unix socket)")
 	f.StringVar(&dataPath, "data-path", "auto", "load balancer for virtual IPs: ipvs, nft (nftables), or auto (ipvs if the kernel has it, else nft)")
 	f.StringVar(&fastPath, "fast-path", "auto", "auto: eBPF takes packets past their network's rules and the host's IP stack, and balances virtual IPs in sockets, as far as the kernel supports it; network: past the network's rules only; off: every packet passes the rules")

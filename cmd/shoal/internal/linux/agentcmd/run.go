@@ -30,7 +30,6 @@ import (
 	"github.com/shoalnet/shoal/runtime/cgroup"
 	"github.com/shoalnet/shoal/runtime/container"
 	"github.com/shoalnet/shoal/runtime/process"
-	"github.com/shoalnet/shoal/runtime/volume"
 )
 
 // runAgent picks the implementations and runs the agent.
@@ -97,7 +96,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		cfg.Log.Warn("tasks that run as root can use the agent's socket; move it below --run-dir, or hide its directory with --hide", "socket", cfg.Socket)
 	}
 	hidden = append(hidden, containerdDirs(ctr.Address)...)
-	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes"), Hidden: hidden}
+	cfg.Volumes.Dir, cfg.Volumes.Hidden = filepath.Join(cfg.DataDir, "volumes"), hidden
 	executors := map[string]runtime.Executor{}
 	if ctr.Address != "" {
 		node := cfg.NodeName

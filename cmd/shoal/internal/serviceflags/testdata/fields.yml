@@ -3,10 +3,12 @@ services:
   job:
     image: job
     healthcheck: {disable: true}
+    logging: {driver: journald, options: {tag: x, labels: a, env: A}}
     deploy: {mode: replicated-job, replicas: 3, endpoint_mode: dnsrr}
   shell:
     image: shell
     healthcheck: {test: "true"}
+    logging: {driver: syslog, options: {syslog-address: "udp://h", syslog-facility: mail, syslog-format: rfc5424}}
   web:
     image: web
     command: [serve]

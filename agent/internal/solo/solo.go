@@ -1,0 +1,95 @@
+// Package solo has the rules for a node that is in no cluster and runs containers all the same, as Docker's clients
+// expect. Such a node is the only member of a hidden cluster, so its containers take the same way as all others. That
+// cluster listens on loopback only, has no services, and becomes a real one by init.
+package solo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// calls are those of service Control that the hidden cluster serves: the agent's own, and those for containers and
+// networks.
+var calls = []string{
+	"Assignments", "Report", "RenewCertificate", "CheckEndpoints", "FindImage", "SyncVolumes", "TaskBlobs",
+	"CreateTask", "ListTasks", "StopTask", "StartTask", "RenameTask", "UpdateTask", "ListServices", "Watch",
+	"CreateNetwork", "ListNetworks", "RemoveNetwork", "ConnectNetwork", "DisconnectNetwork",
+}
+
+// Serves reports whether a node on its own serves the call of service Control at a path.
+func Serves(path string) bool { return slices.Contains(calls, peer.Verb(path)) }
+
+// Place gives a node on its own the addresses for this start of its agent. It takes free ports, because a Docker
+// swarm on the same machine has the usual ones.
+func Place(ctx context.Context, id *identity.Identity) (err error) {
+	loopback := netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	// Its containers get the MTU of the device with the default route, and reach the node at that address.
+	outer := identity.Identity{ControlPort: id.ControlPort}
+	if err := outer.SetAddrs(identity.AddrFlags{}); err != nil || !outer.Addr.Is4() {
+		outer.Addr = netip.Addr{}
+	}
+	id.Solo, id.Addr, id.ListenAddr, id.DataPathAddr, id.Managers = true, loopback, netip.Addr{}, outer.Addr, nil
+	if id.ControlPort, err = freePort(ctx, 0); err != nil {
+		return err
+	}
+	if id.GossipPort, err = freePort(ctx, id.ControlPort); err != nil || id.Cluster.DataPathPort != 0 {
+		return err
+	}
+	id.Cluster.DataPathPort, err = freePort(ctx, id.GossipPort)
+	return err
+}
+
+// The ports that Place tries. They are below the ephemeral ports, so no connection takes one meanwhile.
+const firstPort, lastPort = 23770, 24770
+
+// freePort returns the first port after a given one that is free for TCP and UDP.
+func freePort(ctx context.Context, after int) (int, error) {
+	var lc net.ListenConfig
+	for port := max(firstPort, after+1); port <= lastPort; port++ {
+		addr := fmt.Sprintf("127.0.0.1:%d", port)
+		tcp, err := lc.Listen(ctx, "tcp", addr)
+		if err != nil {
+			continue
+		}
+		_ = tcp.Close()
+		if udp, err := lc.ListenPacket(ctx, "udp", addr); err == nil {
+			return port, udp.Close()
+		}
+	}
+	return 0, fmt.Errorf("no port from %d to %d is free on 127.0.0.1: check that lo is up", firstPort, lastPort)
+}
+
+// Holdings names the containers and networks that a node on its own has; "" if it has none.
+func Holdings(ctx context.Context, own shoalv1connect.ControlClient) (string, error) {
+	tasks, err := own.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
+	nets, other := own.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	if err = cmp.Or(err, other); err != nil {
+		return "", errors.Join(errors.New("can't list this node's own containers"), err)
+	}
+	var names []string
+	for _, t := range tasks.Msg.GetTasks() {
+		names = append(names, "container "+t.GetName())
+	}
+	for _, n := range nets.Msg.GetNetworks() {
+		if !slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, n.GetName()) {
+			names = append(names, "network "+n.GetName())
+		}
+	}
+	if len(names) == 0 {
+		return "", nil
+	}
+	return spec.Few(names), nil
+}

@@ -1,0 +1,84 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/solo"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/sleep"
+)
+
+// leadWait is how long a node on its own may take to lead its hidden cluster.
+const leadWait = 30 * time.Second
+
+// errHolds is the cause of a refusal: the node has containers or networks of its own.
+var errHolds = errors.New("this node has containers or networks of its own")
+
+// clear readies a node that is in no cluster for one. It ends the hidden cluster of a node on its own, unless
+// something is in it. a.mu is held.
+func (a *Agent) clear(ctx context.Context) error {
+	if !a.ident.Solo {
+		return a.removeClusterFiles()
+	}
+	m, err := a.need(ctx)
+	if err != nil {
+		return err
+	}
+	held, err := solo.Holdings(ctx, m.client)
+	if err != nil {
+		return err
+	}
+	if held != "" {
+		return apierr.Precondition("%w (%s), which only a new cluster without --autolock and --encrypt can take over: "+
+			"remove them with the docker command, or all of them with 'shoal leave --force'", errHolds, held)
+	}
+	return a.end(ctx, m)
+}
+
+// openSolo turns the hidden cluster of a node on its own into one that others can join. Its containers go on
+// running. next has the addresses and settings of init. a.mu is held.
+func (a *Agent) openSolo(ctx context.Context, next *identity.Identity) (*shoalv1.InitResponse, error) {
+	m := a.current()
+	was, mgr := m.self.Get(), m.manager.Current()
+	next.NodeID, next.Name, next.Number, next.CA = was.NodeID, was.Name, was.Number, was.CA
+	next.Cluster.ID, next.Cluster.Created = was.Cluster.ID, was.Cluster.Created
+	if mgr == nil {
+		return nil, apierr.Precondition("this node's own containers can't be read: %w", m.manager.Fault())
+	}
+	open := &state.OpenCluster{Cluster: next.Cluster, Node: m.node()}
+	open.Node.Addr, open.Node.ListenAddr, open.Node.DataPathAddr = next.Addr, next.ListenAddr, next.Reached()
+	open.Node.ControlPort, open.Node.GossipPort = next.ControlPort, next.GossipPort
+	if _, err := mgr.Propose(ctx, state.Command{OpenCluster: open}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leadWait)
+	defer cancel()
+	a.setMember(nil)
+	m.stop()
+	err := next.Save(a.cfg.DataDir)
+	if err == nil {
+		a.setIdentity(next)
+	}
+	if err = errors.Join(err, a.resume(ctx)); err != nil {
+		return nil, err
+	}
+	if m, err = a.need(ctx); err != nil {
+		return nil, err
+	}
+	for {
+		if mgr := m.manager.Current(); mgr != nil && mgr.IsLeader() {
+			return initResponse(m.self.Get().Cluster.ID, m.node(), mgr.Trust()), nil
+		}
+		if !sleep.For(ctx, 10*time.Millisecond) {
+			return nil, connect.NewError(connect.CodeUnavailable,
+				errors.New("the cluster was created, but this node has not become its leader: see the agent's log"))
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"connectrpc.com/connect"
+	"github.com/moby/moby/api/types/network"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/docker/internal/containers"
+)
+
+// toRewire returns the network of a request, and its container. That is zero if the request names a service, which
+// only Shoal can connect.
+func (s *Server) toRewire(r *http.Request, target string) (n *shoalv1.Network, c containers.Container, err error) {
+	ctx := r.Context()
+	if c, err = s.container(ctx, target); isStatus(err, http.StatusNotFound) {
+		if _, other := s.service(ctx, target); other == nil {
+			err = nil
+		}
+	}
+	if err == nil {
+		_, err = s.ownCluster(ctx)
+	}
+	if err == nil {
+		n, err = s.network(ctx, r.PathValue("ref"))
+	}
+	return n, c, err
+}
+
+// rewired answers once a container's node shows it as on a network, or as not on it.
+func (s *Server) rewired(ctx context.Context, w http.ResponseWriter, c containers.Container, id string, on bool) error {
+	if c.Task != nil {
+		if err := s.shows(ctx, c, func(now containers.Container) bool {
+			return on == slices.ContainsFunc(now.GetAttachments(), func(a *shoalv1.Attachment) bool {
+				return a.GetNetwork() == id && a.GetLeaving() == 0
+			})
+		}); err != nil {
+			return err
+		}
+	}
+	w.WriteHeader(http.StatusOK)
+	return nil
+}
+
+func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
+	var in network.ConnectRequest
+	if err := decode(r, &in); err != nil {
+		return err
+	}
+	n, c, err := s.toRewire(r, in.Container)
+	if err != nil {
+		return err
+	}
+	req := &shoalv1.ConnectNetworkRequest{Network: n.GetId(), Target: in.Container}
+	if c.Task != nil {
+		req.Target = c.GetId()
+	}
+	if err := withEndpoint(req, in.EndpointConfig); err != nil {
+		return err
+	}
+	ctx := r.Context()
+	resp, err := s.c.Control.ConnectNetwork(ctx, connect.NewRequest(req))
+	switch {
+	case isStatus(err, http.StatusConflict) && c.Task != nil && !c.Runs(): // Docker takes that for done
+	case isStatus(err, http.StatusConflict):
+		return status(http.StatusForbidden, "endpoint with name %s already exists in network %s", in.Container, n.GetName())
+	case err != nil:
+		return err
+	default:
+		if err := s.c.AwaitConnected(ctx, n.GetId(), resp.Msg); err != nil {
+			return err
+		}
+	}
+	return s.rewired(ctx, w, c, n.GetId(), true)
+}
+
+// withEndpoint adds to a request what a client asks for. The answer has no place for a warning, so a setting
+// without effect is an error.
+func withEndpoint(req *shoalv1.ConnectNetworkRequest, e *network.EndpointSettings) error {
+	if e == nil {
+		return nil
+	}
+	ipam := e.IPAMConfig
+	if ipam == nil {
+		ipam = &network.EndpointIPAMConfig{}
+	}
+	if len(e.DriverOpts) > 0 || len(ipam.LinkLocalIPs) > 0 || e.GwPriority != 0 {
+		return status(http.StatusNotImplemented, "driver options, link-local addresses and gateway priorities of a "+
+			"container's network are not supported: leave them out")
+	}
+	req.Aliases, req.Mac = e.Aliases, e.MacAddress.String()
+	for _, l := range e.Links {
+		req.Links = append(req.Links, containers.Link(l))
+	}
+	for _, a := range []netip.Addr{ipam.IPv4Address, ipam.IPv6Address} {
+		if a.IsValid() {
+			req.Addrs = append(req.Addrs, a.String())
+		}
+	}
+	return nil
+}
+
+func (s *Server) networkDisconnect(w http.ResponseWriter, r *http.Request) error {
+	var in network.DisconnectRequest
+	if err := decode(r, &in); err != nil {
+		return err
+	}
+	n, c, err := s.toRewire(r, in.Container)
+	if err != nil {
+		return err
+	}
+	req := &shoalv1.DisconnectNetworkRequest{Network: n.GetId(), Target: in.Container}
+	if c.Task != nil {
+		req.Target = c.GetId()
+	}
+	ctx := r.Context()
+	resp, err := s.c.Control.DisconnectNetwork(ctx, connect.NewRequest(req))
+	if err == nil {
+		err = s.c.AwaitDisconnected(ctx, n.GetId(), resp.Msg)
+	}
+	if err != nil {
+		return err
+	}
+	if c.Task != nil && !c.Runs() { // its node records those of a container that runs
+		s.recordOn(ctx, c.GetNode(), "network", "disconnect", n.GetId(), "container", c.GetId(), "name", n.GetName(),
+			"type", n.GetDriver())
+	}
+	return s.rewired(ctx, w, c, n.GetId(), false)
+}

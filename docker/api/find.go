@@ -1,0 +1,207 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/sleep"
+)
+
+// A container's node answers for it, so a worker can, and so does a manager without its quorum. A call that changes
+// a container returns when that node shows the change.
+
+// Bounds of waiting.
+const (
+	askTime    = 3 * time.Second  // for another node, or for managers that an answer can do without
+	settleTime = 10 * time.Second // for the managers to know what a node has done
+	showTime   = 30 * time.Second // for a node to know what the managers have stored
+	firstLook  = 2 * time.Millisecond
+	lookEvery  = 40 * time.Millisecond
+)
+
+// local asks a node for its containers; "" is this node. ref is as in shoalv1.LocalTasksRequest.
+func (s *Server) local(ctx context.Context, node, ref string) ([]containers.Container, error) {
+	resp, err := s.c.Node.LocalTasks(ctx, client.ForNode(&shoalv1.LocalTasksRequest{Ref: ref}, node))
+	if err != nil {
+		return nil, err
+	}
+	return containers.Of(resp.Msg), nil
+}
+
+// here returns this node's containers, newest first, and their networks.
+func (s *Server) here(ctx context.Context, size bool) ([]containers.Container, docker.Networks, error) {
+	resp, err := s.c.Node.LocalTasks(ctx, connect.NewRequest(&shoalv1.LocalTasksRequest{Size: size}))
+	if err != nil {
+		return nil, nil, err
+	}
+	all := containers.Of(resp.Msg)
+	return all, s.networksOf(ctx, docker.NetworksOf(resp.Msg.GetNetworks()), all...), nil
+}
+
+// networksOf adds to nets the missing networks of some containers, as far as the managers answer.
+func (s *Server) networksOf(ctx context.Context, nets docker.Networks, all ...containers.Container) docker.Networks {
+	unknown := func(a *shoalv1.Attachment) bool { return nets[a.GetNetwork()] == nil }
+	if !slices.ContainsFunc(all, func(c containers.Container) bool {
+		return slices.ContainsFunc(c.GetAttachments(), unknown)
+	}) {
+		return nets
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	var list []*shoalv1.Network
+	if m, err := s.info(ctx); err == nil && controls(m) {
+		list, _, _ = s.c.Networks(ctx)
+	} else if err == nil {
+		req := &shoalv1.ListAttachableRequest{Node: m.GetNode().GetId()}
+		if resp, err := s.c.Control.ListAttachable(ctx, connect.NewRequest(req)); err == nil {
+			list = resp.Msg.GetNetworks()
+		}
+	}
+	for _, n := range list {
+		nets[n.GetId()] = n
+	}
+	return nets
+}
+
+// container finds a container as Docker's users name them. A manager finds those of other nodes, too.
+func (s *Server) container(ctx context.Context, ref string) (containers.Container, error) {
+	ref = strings.TrimPrefix(ref, "/")
+	c, err := s.find(ctx, ref)
+	return c, absent(err, "No such container: %s", ref)
+}
+
+func (s *Server) find(ctx context.Context, ref string) (none containers.Container, _ error) {
+	if ref == "" {
+		return none, client.ErrNotFound
+	}
+	own, err := s.local(ctx, "", ref)
+	if c, ok := containers.Exactly(own, ref); ok || err != nil {
+		return c, err
+	}
+	m, err := s.info(ctx)
+	if err != nil {
+		return none, err
+	}
+	if !isManager(m) {
+		return containers.Pick(own, ref)
+	}
+	t, err := s.c.Task(ctx, ref)
+	if err != nil {
+		if c, other := containers.Pick(own, ref); other == nil && client.IsRetryable(err) {
+			return c, nil
+		}
+		return none, err
+	}
+	if t.GetNode() != "" {
+		ctx, cancel := context.WithTimeout(ctx, askTime)
+		defer cancel()
+		theirs, _ := s.local(ctx, t.GetNode(), t.GetId())
+		if c, ok := containers.Exactly(theirs, t.GetId()); ok {
+			return c, nil
+		}
+	}
+	return containers.OfRecord(t), nil
+}
+
+// errGone is the end of a wait for a container that no longer exists.
+var errGone = status(http.StatusNotFound, "the container was removed")
+
+// again returns a container as it is now, or errGone. The managers answer for a node that doesn't.
+func (s *Server) again(ctx context.Context, c containers.Container) (containers.Container, error) {
+	asking, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	all, err := s.local(asking, c.GetNode(), c.GetId())
+	if now, ok := containers.Exactly(all, c.GetId()); ok {
+		return now, nil
+	}
+	if err == nil && c.GetNode() != "" {
+		return c, errGone
+	}
+	records, err := s.c.Tasks(ctx, &shoalv1.ListTasksRequest{Refs: []string{c.GetId()}, All: true})
+	switch {
+	case len(records) == 1:
+		return containers.OfRecord(records[0]), nil
+	case connect.CodeOf(err) == connect.CodeNotFound:
+		return c, errGone
+	case ctx.Err() != nil:
+		return c, ctx.Err()
+	}
+	return c, nil // nobody answers now
+}
+
+// await looks at a container until done is true of it. It returns errGone if the container is removed first.
+func (s *Server) await(
+	ctx context.Context, c containers.Container, done func(containers.Container) bool,
+) (_ containers.Container, err error) {
+	for pause := firstLook; ; pause = min(2*pause, lookEvery) {
+		if c, err = s.again(ctx, c); err != nil || done(c) {
+			return c, err
+		}
+		if !sleep.For(ctx, pause) {
+			return c, ctx.Err()
+		}
+	}
+}
+
+// shows waits until a container's node shows a change that the managers have stored.
+func (s *Server) shows(ctx context.Context, c containers.Container, is func(containers.Container) bool) error {
+	bounded, cancel := context.WithTimeout(ctx, showTime)
+	defer cancel()
+	if _, err := s.await(bounded, c, is); bounded.Err() == nil || ctx.Err() != nil {
+		return ignoreGone(err)
+	}
+	return status(http.StatusServiceUnavailable, "container %s: %v", c.GetName(), client.ErrUnconfirmed)
+}
+
+// settle waits for a moment until the ports and addresses of a container that has ended are free for others.
+func (s *Server) settle(ctx context.Context, c containers.Container) {
+	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	defer cancel()
+	_, _ = s.await(ctx, c, func(now containers.Container) bool {
+		return now.Life.GetSettled() || now.Active() || now.GetRun() > c.GetRun()
+	})
+}
+
+func ignoreGone(err error) error {
+	if errors.Is(err, errGone) {
+		return nil
+	}
+	return err
+}
+
+// record adds an event of a container to its node's events. attrs are keys and values.
+func (s *Server) record(ctx context.Context, c containers.Container, action string, attrs ...string) {
+	s.recordOn(ctx, c.GetNode(), "container", action, c.GetId(), attrs...)
+}
+
+func (s *Server) recordPrune(ctx context.Context, kind string, reclaimed uint64) {
+	s.recordOn(ctx, "", kind, "prune", "", "reclaimed", strconv.FormatUint(reclaimed, 10))
+}
+
+func (s *Server) recordOn(ctx context.Context, node, kind, action, id string, attrs ...string) {
+	e := &shoalv1.Event{Type: kind, Action: action, Id: id, Attributes: map[string]string{}}
+	for pair := range slices.Chunk(attrs, 2) {
+		e.Attributes[pair[0]] = strings.ToValidUTF8(pair[1], "?")
+	}
+	e.Action = strings.ToValidUTF8(action, "?")
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTime)
+	defer cancel()
+	if _, err := s.c.Node.RecordEvent(ctx, client.ForNode(&shoalv1.RecordEventRequest{Event: e}, node)); err != nil {
+		s.log.Debug("Docker's API: can't record an event", "action", action, "error", err)
+	}
+}
+
+func notRunning(c containers.Container) error {
+	return status(http.StatusConflict, "Container %s is not running", c.GetId())
+}
