@@ -1,0 +1,60 @@
+package differential
+
+import (
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestTheManualShowsAccepted(t *testing.T) {
+	want := "| in Shoal | why |\n|---|---|\n"
+	for _, k := range Accepted {
+		want += "| " + k.What + " | " + k.Why + " |\n"
+	}
+	if b, err := os.ReadFile("../../../docs/from-swarm.md"); err != nil || !strings.Contains(string(b), want+"\n") {
+		t.Errorf("docs/from-swarm.md (%v) lacks this table:\n%s", err, want)
+	}
+}
+
+func TestSequencesRepeat(t *testing.T) {
+	used := map[string]bool{}
+	for seed := range uint64(35) {
+		text := Text(Generate(seed, 30))
+		calls, err := Parse(text)
+		if err != nil || Text(calls) != text || Text(Generate(seed, 30)) != text {
+			t.Fatalf("seed %d: %v:\n%s", seed, err, text)
+		}
+		for _, c := range calls {
+			used[c.Verb] = true
+		}
+	}
+	if len(used) != len(verbs) {
+		t.Errorf("%d of %d verbs are generated", len(used), len(verbs))
+	}
+}
+
+func TestShrink(t *testing.T) {
+	needed, _ := Parse("create c9 env; kill c9")
+	calls := slices.Concat(Generate(1, 13), needed[:1], Generate(2, 9), needed[1:], Generate(3, 7))
+	calls[13].Options = []string{"dir", "env", "user"}
+	got := Shrink(t.Context(), calls, func(part []Call) bool {
+		i := slices.IndexFunc(part, func(c Call) bool {
+			return slices.Contains(c.Objects, "c9") && slices.Contains(c.Options, "env")
+		})
+		return i >= 0 && strings.Contains(Text(part[i:]), "kill c9")
+	})
+	if Text(got) != Text(needed) {
+		t.Errorf("shrunk to:\n%s", Text(got))
+	}
+}
+
+func TestCompare(t *testing.T) {
+	got := compare(2, facts{"stop.status": "500", "start.status": "204", "container.c1.Config.User": "web"},
+		facts{"stop.status": "409", "start.status": "400"})
+	want := []Difference{{2, "container.c1.Config.User", "web", ""}, {2, "start.status", "204", "400"}}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v", got)
+	}
+}
