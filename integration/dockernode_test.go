@@ -1,0 +1,163 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalnet/shoal/lab"
+)
+
+// TestDockerOnEachNode: a node answers for its containers while it is in no cluster, as a manager, and as a worker.
+func TestDockerOnEachNode(t *testing.T) {
+	t.Parallel()
+	needContainers(t)
+	s := own(t, "den", lab.Options{Nodes: 2, Containers: true, NoInit: true})
+	s.loadBox("node1", "node2")
+	manager, worker := s.dockerCLI("node1"), s.dockerCLI("node2")
+	serves := func(node string) {
+		t.Helper()
+		s.eventually(slow(20*time.Second), func() error {
+			return contains(s.on(node, "curl", "-sm", "2", "http://127.0.0.1:8080/").out, "alone")
+		})
+	}
+
+	// In no cluster. A container lasts through a restart of the agent, and through init.
+	manager.must("network create mine")
+	manager.must("run -d --name solo --hostname alone --network mine -p 127.0.0.1:8080:80 box:1")
+	serves("node1")
+	if out, err := s.client("curl", "-sm", "2", "http://"+s.addrOf("node1")+":8080/"); err == nil {
+		t.Errorf("a port on loopback answers from outside: %s", out)
+	}
+	started := manager.must("inspect -f '{{.State.Pid}} {{.State.StartedAt}}' solo")
+	manager.prints("inactive", "info -f {{.Swarm.LocalNodeState}}")
+	manager.refuses("not a swarm manager", "service ls")
+	s.fails("node1", "in no cluster", "shoal svc create --name web box:1")
+	s.restartAgent("node1")
+	manager.comesTo(started, "inspect -f '{{.State.Pid}} {{.State.StartedAt}}' solo")
+	manager.must("swarm init --task-history-limit 2")
+	manager.comesTo(started, "inspect -f '{{.State.Pid}} {{.State.StartedAt}}' solo")
+	serves("node1")
+	manager.prints("2", "info -f {{.Swarm.Cluster.Spec.Orchestration.TaskHistoryRetentionLimit}}")
+
+	// A node can't bring containers into another's cluster.
+	join := "swarm join --token " + manager.must("swarm join-token -q worker") + " " + s.addrOf("node1") + ":2377"
+	worker.must("create --name left box:1")
+	worker.refuses("container left", "%s", join)
+	worker.must("rm left")
+	worker.must("%s", join)
+
+	// What tools ask that run on every node.
+	manager.must("network create -d overlay --subnet 10.77.0.0/24 app")
+	s.in("hunter2", "node1", "shoal", "secret", "create", "pw", "-")
+	manager.must("service create -q --name my_agent --mode global --network app --container-label tier=a --secret pw box:1")
+	id := worker.must("ps -q -f label=com.docker.swarm.service.name=my_agent -f label=tier=a")
+	worker.prints(id, "inspect -f {{.Id}} %s", worker.must("exec %s busybox hostname", id))
+	worker.prints("24", "inspect -f {{.NetworkSettings.Networks.app.IPPrefixLen}} %s", id)
+	worker.prints("10.77.0.0/24 1", "network inspect -f '{{(index .IPAM.Config 0).Subnet}} {{len .Containers}}' app")
+	worker.prints("app\nbridge\nhost\nnone", "network ls --format {{.Name}}")
+	if got := worker.events("-f label=tier=a --format {{.Action}}"); !strings.HasPrefix(got, "create\nstart\nexec_create") {
+		t.Errorf("the worker's events: %s", got)
+	}
+	if got := manager.events("-f type=container -f container=" + id); got != "" {
+		t.Errorf("the manager has events of another node's container: %s", got)
+	}
+	worker.must("system prune -f --filter until=24h")
+
+	// It has no power beyond its own node.
+	other := manager.must("ps -q -f name=my_agent")
+	for _, line := range []string{"stop", "rm", "inspect --type container", "logs"} {
+		worker.refuses("No such container", "%s %s", line, other)
+	}
+	for _, line := range []string{"run box:1", "network create more", "secret ls", "swarm join-token worker"} {
+		worker.refuses("manager", "%s", line)
+	}
+	worker.must("stop %s", id)
+	manager.comesTo("2/2", "service ls --format {{.Replicas}}")
+	s.ok("node1", "shoal run -d --name plain --node node2 box:1")
+	s.ok("node1", "shoal net create --attachable=false closed")
+	s.ok("node1", "shoal run -d --name inner --node node2 --network closed box:1")
+	worker.must("stop plain inner")
+	worker.must("start plain")
+	worker.refuses("isn't attachable", "start inner")
+	worker.must("rm -f plain inner")
+	manager.prints("", "ps -aq -f name=plain")
+}
+
+// TestDockerScripts: command lines that scripts count on, beyond those of TestLikeDockerd.
+func TestDockerScripts(t *testing.T) {
+	long(t)
+	s := withRegistry(t, "dsc", lab.Options{Nodes: 1})
+	s.loadBox("node1")
+	d := s.dockerCLI("node1")
+
+	for password, accepted := range map[string]bool{"geheim": true, "wrong": false} {
+		out, err := d.program(password, "docker", "login", "-u", "ana", "--password-stdin", safe)
+		if (err == nil) != accepted {
+			t.Errorf("login with password %s: %v: %s", password, err, out)
+		}
+	}
+	for range 10 { // the name is free when run returns
+		d.prints("out", "run --rm --name job -a stdout box:1 sh -c 'echo out; echo err >&2'")
+	}
+
+	for _, flags := range []string{"", "-d"} { // also if the managers never hear that it ran, or if it can't start
+		_, _ = d.try("run --rm --name job %s box:1 busybox false", flags)
+		d.comesTo("", "ps -aq")
+		d.refuses("executable file not found", "run --rm --name job %s box:1 nosuch", flags)
+		d.prints("", "ps -aq")
+	}
+
+	// A client that leaves doesn't end the program's input.
+	d.must("run -d -i --name console box:1 busybox cat")
+	for _, want := range []string{"line", "line\nline"} {
+		_, leave := s.daemon("node1", "sh", "-c",
+			"exec docker -H "+d.host+" attach --sig-proxy=false console <"+s.tempFile("in", "line\n"))
+		d.comesTo(want, "logs console")
+		leave()
+	}
+
+	// Files before the first start: in the image's, in a volume, and in a new working directory.
+	file := s.tempFile("in", "x\n")
+	d.must("create --name files -v /anonymous -v named:/named -w /work box:1 busybox cat /in /anonymous/in /named/in in")
+	for _, dir := range []string{"/", "/anonymous/", "/named/", "/work/"} {
+		d.must("cp %s files:%s", file, dir)
+	}
+	d.prints("x\nx\nx\nx", "start -a files")
+	d.must("rm -v files")
+	d.must("volume rm named")
+
+	// wait sees an exit that a restart follows.
+	d.must("run -d --name again --restart always box:1 sh -c 'busybox sleep 1; exit 3'")
+	d.prints("3", "wait again")
+	d.must("rm -f again")
+
+	d.must("network create --ipv6 --subnet 10.77.0.0/24 --aux-address router=10.77.0.2 both")
+	d.must("run -d --name up --network both box:1")
+	got := d.must("inspect -f '{{with .NetworkSettings.Networks.both}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}' up")
+	if !strings.HasPrefix(got, "10.77.0.3 fd") {
+		t.Errorf("addresses beside a reserved one: %s", got)
+	}
+	d.must("network connect --link up:bar both console")
+	d.must("exec console busybox wget -qO- http://bar/")
+
+	// What shepherd and swarm-cronjob read.
+	d.must("service create -d --name once --restart-condition none box:1 busybox true")
+	d.comesTo("Shutdown", "service ps --format {{.DesiredState}} once")
+	d.must("service update -d --image box:1 once")
+	d.prints(d.must("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} once"),
+		"service inspect -f {{.PreviousSpec.TaskTemplate.ContainerSpec.Image}} once")
+
+	d.must("swarm update --task-history-limit 1")
+	d.must("service create -d --name tick --restart-delay 100ms box:1 busybox true")
+	s.eventually(slow(time.Minute), func() error {
+		return contains(d.events("-f event=die -f label=com.docker.swarm.service.name=tick --format x"), "x\nx\nx\nx\nx")
+	})
+	if got := strings.Fields(d.must("service ps -q tick")); len(got) > 3 {
+		t.Errorf("with a history of 1 there are the tasks %v", got)
+	}
+	d.must("swarm update --cert-expiry 48h")
+	if err := contains(d.must("info"), "--cert-expiry has no effect"); err != nil {
+		t.Error(err)
+	}
+}
