@@ -96,6 +96,22 @@ func TestClients(t *testing.T) {
 		}
 	})
 
+	t.Run("prometheus on a worker", func(t *testing.T) {
+		text := fmt.Sprintf("scrape_configs:\n- job_name: own\n  docker_sd_configs: [{host: %q}]\n",
+			s.dockerCLI("node2").host)
+		out := run(t, "promtool", "check", "service-discovery", "--timeout=10s", s.tempFile("prometheus.yml", text), "own")
+		for _, want := range []string{
+			`"__meta_docker_container_label_com_docker_swarm_service_name": "web"`, `"__meta_docker_network_name": "app"`,
+		} {
+			if err := contains(out, want); err != nil {
+				t.Error(err)
+			}
+		}
+		if strings.Contains(out, addrs[0]+":") == strings.Contains(out, addrs[1]+":") {
+			t.Errorf("want one of the replicas %v: %s", addrs, out)
+		}
+	})
+
 	t.Run("rollback", func(t *testing.T) {
 		broken := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox}, map[string]any{"Entrypoint": []string{"/bin/sh", "-c", "exit 1"}})
 		for _, n := range []string{"node1", "node2"} {

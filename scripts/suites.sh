@@ -71,13 +71,16 @@ suite_data() {
   SHOAL_TEST_LONG=1 SHOAL_DATA_ROUNDS=${1:-${SHOAL_DATA_ROUNDS:-50}} e2e data -test.run '^TestData'
 }
 
-# Docker's newest command line, nerdctl and Traefik's provider, with what Debian has of other clients.
+# Docker's newest command line, Compose, nerdctl and Traefik's provider, with what Debian has of other clients.
 suite_clients() {
   scripts/setup clients && build_e2e && build_docker &&
     plain go build -C integration/clients -o "$PWD/bin/clients/traefik" ./traefik &&
     plain go build -C integration/nerdctl -o "$PWD/bin/clients/nerdctl" github.com/containerd/nerdctl/v2/cmd/nerdctl || return
+  # Debian has only Compose 1. Without a newer one, TestCompose is skipped.
+  [ -e bin/clients/conda/bin/docker-compose ] || ! command -v micromamba >/dev/null ||
+    micromamba create -q -y -p "$PWD/bin/clients/conda" -c conda-forge docker-compose >/dev/null
   PATH=$PWD/bin/clients:$PATH SHOAL_TEST_LONG=1 SHOAL_CLIENTS=$PWD/bin/clients \
-    e2e clients -test.run '^Test(DockerCommand|Clients|LikeSwarm|Nerdctl)$'
+    e2e clients -test.run '^Test(DockerCommand|Clients|Compose|Ansible|LikeSwarm|Nerdctl)$'
 }
 
 # Records anew what a swarm of Debian's dockerd answers: see integration/testdata/swarm. It is no part of "all".

@@ -19,8 +19,10 @@ type allowedSkip struct {
 var allowedSkips = []allowedSkip{
 	{suites: "e2e", tests: "integration ", message: "takes minutes", reason: "slow: runs in make test-long or test-vm-long"},
 	{suites: "unit", message: "runs in make test-unit-long", reason: "slow: runs in make test-unit-long"},
-	{suites: "e2e", tests: "integration Test(Clients|LikeSwarm|Nerdctl)$", message: "test-clients",
+	{suites: "e2e", tests: "integration Test(Clients|Compose|Ansible|LikeSwarm|Nerdctl)$", message: "test-clients",
 		reason: "the clients take minutes to build: runs in make test-clients"},
+	{suites: "clients", tests: "integration TestCompose$", message: "conda-forge", optional: true,
+		reason: "Compose 2 comes from conda-forge, by micromamba, which this machine can't use"},
 	{suites: "e2e", tests: "integration Test(Defaults|FullConntrack)$", message: "test-kernels",
 		reason: "needs a machine of its own: runs in make test-kernels"},
 	{suites: "e2e|long", tests: "integration ", message: "runs in the guest",
