@@ -90,6 +90,9 @@ func (s *Server) attaching(r *http.Request) (*session, prelude, error) {
 			Stdin: flag(r, "stdin") && c.GetSpec().GetStdin(), KeepInput: !once || !flag(r, "stdin"),
 		},
 	}
+	if h := c.Posted().HostConfig; h != nil && run > c.GetRun() {
+		x.start.Rows, x.start.Cols = int32(min(h.ConsoleSize[0], 1<<15)), int32(min(h.ConsoleSize[1], 1<<15))
+	}
 	if x.detachKeys, err = detachKeys(r.FormValue("detachKeys")); err != nil {
 		return nil, nil, err
 	}

@@ -199,8 +199,9 @@ func (s *Server) converse(ctx context.Context, x *session, in io.Reader, out, er
 	defer cancel()
 	stream := s.c.Node.Exec(ctx)
 	stream.RequestHeader().Set(peer.NodeHeader, x.task.Node)
-	x.mu.Lock()
+	x.mu.Lock() // so that nothing is sent before the start
 	x.running, x.send = true, stream.Send
+	sent := x.send(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Start_{Start: x.start}})
 	x.mu.Unlock()
 	code := -1
 	defer func() {
@@ -212,8 +213,8 @@ func (s *Server) converse(ctx context.Context, x *session, in io.Reader, out, er
 		}
 		close(x.done)
 	}()
-	if err := x.tell(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Start_{Start: x.start}}); err != nil && !errors.Is(err, io.EOF) {
-		return s.c.Explain(err)
+	if sent != nil && !errors.Is(sent, io.EOF) {
+		return s.c.Explain(sent)
 	}
 	if in != nil {
 		go x.input(in) // ends when the connection is closed, by who called
@@ -276,34 +277,6 @@ func (x *session) input(in io.Reader) {
 			return
 		}
 	}
-}
-
-// execResize answers for commands, and for containers that somebody is attached to.
-func (s *Server) execResize(w http.ResponseWriter, r *http.Request) error {
-	h, herr := strconv.ParseInt(r.FormValue("h"), 10, 16)
-	c, cerr := strconv.ParseInt(r.FormValue("w"), 10, 16)
-	if herr != nil || cerr != nil || h < 0 || c < 0 {
-		return status(http.StatusBadRequest, "size of the terminal: want numbers h and w")
-	}
-	id := r.PathValue("id")
-	if ref := r.PathValue("ref"); ref != "" {
-		t, err := s.container(r.Context(), ref)
-		if err != nil {
-			return err
-		}
-		if id = t.GetId(); !t.Runs() {
-			return notRunning(t)
-		}
-	}
-	x, err := s.execs.get(id)
-	if err != nil {
-		return err
-	}
-	if err := x.tell(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Resize_{Resize: &shoalv1.ExecRequest_Resize{Rows: int32(h), Cols: int32(c)}}}); err != nil {
-		return status(http.StatusConflict, "exec command %s is not running", id)
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
 }
 
 func (s *Server) execInspect(w http.ResponseWriter, r *http.Request) error {

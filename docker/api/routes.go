@@ -91,7 +91,7 @@ func (s *Server) routes() map[string]handler {
 		"GET /system/df":         s.diskUsage,
 
 		"POST /containers/{ref}/attach":   s.attach,
-		"POST /containers/{ref}/resize":   s.execResize,
+		"POST /containers/{ref}/resize":   s.containerResize,
 		"POST /containers/{ref}/pause":    s.containerPause,
 		"POST /containers/{ref}/unpause":  s.containerUnpause,
 		"POST /containers/{ref}/update":   s.containerUpdate,

@@ -22,61 +22,9 @@ const (
 	// inputWait is how long a program's input stays open that a caller left without a
 	// word: it may be this process that ends.
 	inputWait = 3 * time.Second
-	// sinkRoom is what a pipe takes of the output of a program that has ended,
-	// however slow its reader is: more than was on its way then.
-	sinkRoom = 512 << 10
 )
 
 // ---- in the shim ----
-
-// sink passes output on to who is attached. Write never fails: output goes to
-// the task's log, whoever is gone.
-type sink struct {
-	mu sync.Mutex
-	w  *os.File
-}
-
-func (s *sink) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	w := s.w
-	s.mu.Unlock()
-	if w != nil {
-		// It blocks while the other end is slow, and the program with it.
-		if _, err := w.Write(b); err != nil {
-			s.use(w, nil)
-		}
-	}
-	return len(b), nil
-}
-
-// use puts w in the place of old, or of whatever is there.
-func (s *sink) use(old, w *os.File) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if old != nil && s.w != old {
-		return
-	}
-	if s.w != nil {
-		s.w.Close()
-	}
-	s.w = w
-}
-
-func (s *sink) close() { s.use(nil, nil) }
-
-// finish makes room for the rest of the output, for its reader to take when it
-// likes.
-func (s *sink) finish() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.w == nil {
-		return
-	}
-	if rc, err := s.w.SyscallConn(); err == nil {
-		_ = rc.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, sinkRoom) })
-	}
-	_ = s.w.SetWriteDeadline(time.Now().Add(2 * time.Second))
-}
 
 // openInput makes the program's standard input, or its terminal.
 func (s *shim) openInput() (err error) {
@@ -118,7 +66,7 @@ func (s *shim) attach(answer func(error, ...int)) {
 			answer(err)
 			return
 		}
-		k.use(nil, os.NewFile(uintptr(p[1]), "attached"))
+		k.add(os.NewFile(uintptr(p[1]), "attached"))
 		defer unix.Close(p[0])
 		fds = append(fds, p[0])
 	}
@@ -195,7 +143,7 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 	}
 	r.mu.Lock()
 	e, nth := r.tasks[id], 0
-	if e != nil {
+	if e != nil && !s.KeepInput {
 		e.attached++
 		nth = e.attached
 	}
@@ -255,7 +203,7 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 	if in != nil {
 		go func() { // ends with the caller's input, or with what is written to
 			var err error
-			if s.Stdin != nil && t.Spec.Stdin {
+			if s.Stdin != nil && (t.Spec.Stdin || s.KeepInput) {
 				_, err = io.Copy(in, s.Stdin)
 				endInput(s.Stdin)
 				if s.KeepInput && err == nil {
@@ -269,8 +217,14 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 				}
 			}
 		}()
+	} else if s.Stdin != nil && s.KeepInput {
+		go func() { // ends with the caller's input
+			if _, err := io.Copy(io.Discard, s.Stdin); err == nil {
+				detach(runtime.ErrDetached)
+			}
+		}()
 	}
-	if x != nil && t.Spec.TTY && s.Rows > 0 && s.Cols > 0 {
+	if x != nil && t.Spec.TTY && s.Rows > 0 && s.Cols > 0 && a.Resize(s.Rows, s.Cols) != nil {
 		// Its terminal is made when it starts, which may be yet to come.
 		go func() {
 			for range 100 {
