@@ -121,12 +121,15 @@ type inbound struct {
 
 func (in *inbound) close() {
 	in.once.Do(func() {
-		close(in.done)
-		in.trans.Close()
 		in.t.mu.Lock()
 		conns := in.conns
 		in.conns = nil
+		if in.t.inbound[in.caller.ID] == in { // the peer's next connection gets a new one
+			delete(in.t.inbound, in.caller.ID)
+		}
 		in.t.mu.Unlock()
+		close(in.done)
+		in.trans.Close()
 		for c := range conns {
 			c.Conn.Close()
 		}
