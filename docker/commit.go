@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -110,7 +111,7 @@ func change(c *image.DockerOCIImageConfig, line string) error {
 	if rest == "" {
 		return errors.New("it has no argument")
 	}
-	args, err := words(rest)
+	args, err := words(rest, c.Env)
 	if err != nil {
 		return err
 	}
@@ -144,8 +145,7 @@ func change(c *image.DockerOCIImageConfig, line string) error {
 		}
 	case "ENV", "LABEL":
 		if !strings.Contains(args[0], "=") { // the old form: NAME VALUE
-			name, value, _ := strings.Cut(rest, " ")
-			args = []string{name + "=" + strings.TrimSpace(value)}
+			args = []string{args[0] + "=" + strings.Join(args[1:], " ")}
 		}
 		for _, kv := range args {
 			k, v, given := strings.Cut(kv, "=")
@@ -216,15 +216,31 @@ func healthInstruction(text string) (*image.HealthcheckConfig, error) {
 	return h, nil
 }
 
+// variable matches $NAME, ${NAME}, ${NAME:-DEFAULT} and ${NAME:+OTHER}.
+var variable = regexp.MustCompile(`^\$(?:([a-zA-Z_]\w*)|\{(\w+)(?::([-+])([^}$]*))?\})`)
+
+func valueOf(env []string, name, sign, other string) (value string) {
+	for _, kv := range env {
+		if v, ok := strings.CutPrefix(kv, name+"="); ok {
+			value = v
+		}
+	}
+	if sign == "-" && value == "" || sign == "+" && value != "" {
+		return other
+	}
+	return value
+}
+
 // words splits a line as a Dockerfile's: at spaces that are not in quotes nor behind a
-// backslash.
-func words(text string) ([]string, error) {
+// backslash. It replaces variables with their values in env.
+func words(text string, env []string) ([]string, error) {
 	var out []string
 	var word strings.Builder
 	var quote rune
-	escaped, in := false, false
-	for _, r := range text {
+	escaped, in, next := false, false, 0
+	for i, r := range text {
 		switch {
+		case i < next: // of a variable
 		case escaped:
 			if quote == '"' && r != '"' && r != '\\' && r != '$' {
 				word.WriteByte('\\')
@@ -233,6 +249,10 @@ func words(text string) ([]string, error) {
 			escaped = false
 		case r == '\\' && quote != '\'':
 			escaped, in = true, true
+		case r == '$' && quote != '\'' && variable.MatchString(text[i:]):
+			m := variable.FindStringSubmatch(text[i:])
+			word.WriteString(valueOf(env, m[1]+m[2], m[3], m[4]))
+			in, next = true, i+len(m[0])
 		case quote != 0 && r == quote:
 			quote = 0
 		case quote == 0 && (r == '"' || r == '\''):

@@ -24,6 +24,10 @@ func TestToCommit(t *testing.T) {
 		{nil, `{"ExposedPorts":{"80/tcp":{}},"Env":["PATH=/bin","A=2"],"Entrypoint":["/app"],"Cmd":["run","it"],"Labels":{"of":"image"},"Healthcheck":{"Test":["CMD","true"]}}`},
 		{[]string{`CMD ["a", "b c"]`, `ENTRYPOINT exec x`, "ENV A=3 B='x y' C=\"q\\\"\"", "ENV OLD form of it"},
 			`{"ExposedPorts":{"80/tcp":{}},"Env":["PATH=/bin","A=3","B=x y","C=q\"","OLD=form of it"],"Entrypoint":["/bin/sh","-c","exec x"],"Cmd":["a","b c"],"Labels":{"of":"image"},"Healthcheck":{"Test":["CMD","true"]}}`},
+		{[]string{`ENV PATH=/x:$PATH B="${A}0 ${NO:-d}${A:+p}" C='$A'\$A D=$`, "ENV E $PATH", "CMD echo $A"},
+			`{"ExposedPorts":{"80/tcp":{}},"Env":["PATH=/x:/bin","A=2","B=20 dp","C=$A$A","D=$","E=/x:/bin"],` +
+				`"Entrypoint":["/app"],"Cmd":["/bin/sh","-c","echo $A"],"Labels":{"of":"image"},` +
+				`"Healthcheck":{"Test":["CMD","true"]}}`},
 		{[]string{"user web\nworkdir /srv\nexpose 53/udp\nlabel a=b\nvolume /data\nstopsignal SIGINT\nonbuild RUN x", "HEALTHCHECK --interval=5s --retries=2 CMD curl localhost"},
 			`{"User":"web","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Env":["PATH=/bin","A=2"],"Entrypoint":["/app"],"Cmd":["run","it"],"Volumes":{"/data":{}},"WorkingDir":"/srv","Labels":{"a":"b","of":"image"},"StopSignal":"SIGINT","Healthcheck":{"Test":["CMD-SHELL","curl localhost"],"Interval":5000000000,"Retries":2},"OnBuild":["RUN x"]}`},
 	} {
