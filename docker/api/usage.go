@@ -44,7 +44,7 @@ func (s *Server) diskUsage(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for _, v := range volumes {
-		d := volumeOf(v)
+		d := volumeOf(r, v)
 		d.UsageData = &volume.UsageData{RefCount: int64(len(v.InUse)), Size: -1}
 		if v.GetDriver() == "" {
 			d.UsageData.Size = sizeOf(v.GetPath())

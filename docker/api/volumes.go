@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,10 +14,14 @@ import (
 	"github.com/shoalnet/shoal/docker"
 )
 
-func volumeOf(v *shoalv1.Volume) volume.Volume {
-	labels := v.Labels
-	if labels == nil {
-		labels = map[string]string{}
+// anonymousLabel marks a volume whose name nobody has chosen, from version 1.42 of the API on.
+const anonymousLabel = "com.docker.volume.anonymous"
+
+func volumeOf(r *http.Request, v *shoalv1.Volume) volume.Volume {
+	labels := map[string]string{}
+	maps.Copy(labels, v.GetLabels())
+	if v.GetAnonymous() && newerThan(r, 42) {
+		labels[anonymousLabel] = ""
 	}
 	options := v.Options
 	if options == nil {
@@ -55,8 +60,9 @@ func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {
 	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: append([]string{}, resp.Msg.GetWarnings()...)}
 	for _, v := range resp.Msg.GetVolumes() {
 		dangling, whether := f.flag("dangling")
-		if f.part("name", v.Name) && f.is("driver", volumeOf(v).Driver) && f.labels("label", v.Labels) && (!whether || dangling == (len(v.InUse) == 0)) {
-			out.Volumes = append(out.Volumes, volumeOf(v))
+		if d := volumeOf(r, v); f.part("name", d.Name) && f.is("driver", d.Driver) && f.labels("label", d.Labels) &&
+			(!whether || dangling == (len(v.GetInUse()) == 0)) {
+			out.Volumes = append(out.Volumes, d)
 		}
 	}
 	return ok(w, out)
@@ -72,7 +78,7 @@ func (s *Server) volumeInspect(w http.ResponseWriter, r *http.Request) error {
 	if i < 0 {
 		return status(http.StatusNotFound, "get %s: no such volume", name)
 	}
-	return ok(w, volumeOf(list[i]))
+	return ok(w, volumeOf(r, list[i]))
 }
 
 func (s *Server) volumeCreate(w http.ResponseWriter, r *http.Request) error {
@@ -83,13 +89,18 @@ func (s *Server) volumeCreate(w http.ResponseWriter, r *http.Request) error {
 	if in.ClusterVolumeSpec != nil {
 		return status(http.StatusNotImplemented, "cluster volumes (CSI) are not supported: use a volume plugin")
 	}
+	if in.Name == "" && newerThan(r, 42) {
+		given := in.Labels
+		in.Labels = map[string]string{anonymousLabel: ""}
+		maps.Copy(in.Labels, given)
+	}
 	resp, err := s.c.Node.VolumeCreate(r.Context(), connect.NewRequest(&shoalv1.VolumeCreateRequest{
 		Name: in.Name, Labels: in.Labels, Options: in.DriverOpts, Driver: in.Driver,
 	}))
 	if err != nil {
 		return err
 	}
-	return answer(w, http.StatusCreated, volumeOf(resp.Msg.Volume))
+	return answer(w, http.StatusCreated, volumeOf(r, resp.Msg.GetVolume()))
 }
 
 func (s *Server) volumeRemove(w http.ResponseWriter, r *http.Request) error {
@@ -126,7 +137,10 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 	}
 	out := volume.PruneReport{VolumesDeleted: []string{}}
 	for _, v := range list {
-		if len(v.InUse) > 0 || !all && !v.Anonymous || !f.labels("label", v.Labels) || len(f["label!"]) > 0 && f.labels("label!", v.Labels) {
+		labels := volumeOf(r, v).Labels
+		_, marked := labels[anonymousLabel]
+		if len(v.GetInUse()) > 0 || !all && !v.GetAnonymous() && !marked || !f.labels("label", labels) ||
+			len(f["label!"]) > 0 && f.labels("label!", labels) {
 			continue
 		}
 		if v.GetDriver() != "" || len(v.GetOptions()) > 0 { // as in Docker: other machines may use its files
