@@ -71,13 +71,20 @@ func (s *Server) imageSave(w http.ResponseWriter, r *http.Request) error {
 	return s.saveImages(w, r, names)
 }
 
-// saveImages sends images of this node as an archive.
-func (s *Server) saveImages(w http.ResponseWriter, r *http.Request, names []string) error {
-	for i, n := range names {
-		var err error
-		if names[i], err = s.imageNamed(r.Context(), n); err != nil {
+// saveImages sends images of this node as an archive. A name without a tag stands for all its tags.
+func (s *Server) saveImages(w http.ResponseWriter, r *http.Request, refs []string) error {
+	images := s.lazyImages(r.Context())
+	var names []string
+	for _, ref := range refs {
+		name, err := s.imageNamed(r.Context(), ref)
+		if err != nil {
 			return err
 		}
+		tags := images().tagsOf(name)
+		if len(tags) == 0 {
+			tags = []string{name}
+		}
+		names = append(names, tags...)
 	}
 	stream, err := s.c.Node.ImageSave(r.Context(), connect.NewRequest(&shoalv1.ImageSaveRequest{Images: names}))
 	if err != nil {

@@ -99,6 +99,18 @@ func (all imageSet) named(name string) *nodeImage {
 	return nil
 }
 
+// tagsOf returns the names with tags that the images of a repository have.
+func (all imageSet) tagsOf(repository string) (out []string) {
+	for _, i := range all {
+		for _, tag := range i.tags {
+			if withoutTag(tag) == familiar(repository) {
+				out = append(out, tag)
+			}
+		}
+	}
+	return out
+}
+
 // find returns an image by a name, or by the beginning of its ID.
 func (all imageSet) find(ref string) (*nodeImage, error) {
 	found := all.named(ref)
