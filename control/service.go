@@ -380,7 +380,7 @@ func (s *service) RenameTask(ctx context.Context, req *connect.Request[shoalv1.R
 
 func (s *service) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.UpdateTaskRequest]) (*connect.Response[shoalv1.UpdateTaskResponse], error) {
 	c := &state.UpdateTask{Ref: req.Msg.Ref, Restart: req.Msg.Restart}
-	c.Unlink = req.Msg.GetUnlink()
+	c.Unlink, c.Docker = req.Msg.GetUnlink(), req.Msg.GetDocker()
 	if r := req.Msg.Resources; r != nil {
 		set := api.ToResources(r)
 		c.Resources = &set

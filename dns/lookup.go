@@ -1,11 +1,14 @@
 package dns
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	mdns "github.com/miekg/dns"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -325,6 +328,9 @@ func (z *Zone) reverse(a *Asker, name string) (owner string, ours bool) {
 			t := target{name: c.unit.name, network: id}
 			if c.ep != nil {
 				t.name = c.ep.name
+				if _, fits := mdns.IsDomainName(t.name); !fits {
+					t.name = cmp.Or(c.ep.hostname, c.ep.task)
+				}
 			}
 			return z.fqdn(t), true
 		}

@@ -151,6 +151,7 @@ func refuseHost(h *container.HostConfig, warn func(string, ...any)) error {
 		"memory swappiness is":           h.MemorySwappiness != nil && *h.MemorySwappiness >= 0,
 		"--oom-kill-disable is":          h.OomKillDisable != nil && *h.OomKillDisable,
 		"options of storage are":         len(h.StorageOpt) > 0,
+		"--ipc none is":                  h.IpcMode.IsNone(),
 		"annotations are":                len(h.Annotations) > 0,
 		"--cgroupns is":                  h.CgroupnsMode != "",
 		"masked and read-only paths are": h.MaskedPaths != nil || h.ReadonlyPaths != nil,
@@ -254,7 +255,14 @@ func setNetworks(out *Run, in container.CreateRequest, warn func(string, ...any)
 			a.Network = spec.DefaultNetwork
 		}
 		if e := settings[name]; e != nil {
-			a.Aliases = e.Aliases
+			// Compose adds the container's name. No client can look up one that is too long for DNS.
+			a.Aliases = slices.DeleteFunc(slices.Clone(e.Aliases), func(alias string) bool {
+				long := len(alias) > spec.MaxNameLen
+				if long {
+					warn("alias %s is ignored: it has more than %d characters", alias, spec.MaxNameLen)
+				}
+				return long
+			})
 			if e.IPAMConfig != nil {
 				for _, ip := range []netip.Addr{e.IPAMConfig.IPv4Address, e.IPAMConfig.IPv6Address} {
 					if ip.IsValid() {

@@ -24,8 +24,11 @@ func ToUpdate(t spec.TaskSpec, in container.UpdateConfig) (r spec.Resources, res
 	g := given.Resources
 	r.NanoCPUs, r.MemoryLow = cmp.Or(g.NanoCPUs, r.NanoCPUs), cmp.Or(g.MemoryLow, r.MemoryLow)
 	r.CPUShares, r.CpusetCPUs = cmp.Or(g.CPUShares, r.CPUShares), cmp.Or(g.CpusetCPUs, r.CpusetCPUs)
-	if in.PidsLimit != nil && *in.PidsLimit != 0 {
-		r.Pids = max(*in.PidsLimit, -1)
+	if in.CPUQuota < 0 {
+		r.NanoCPUs = in.NanoCPUs
+	}
+	if in.PidsLimit != nil {
+		r.Pids = g.Pids
 	}
 	if g.Memory > 0 && g.MemorySwap == 0 && r.MemorySwap > 0 && g.Memory > r.MemorySwap {
 		//lint:ignore ST1005 these are Docker's words

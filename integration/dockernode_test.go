@@ -132,6 +132,48 @@ func TestDockerScripts(t *testing.T) {
 	d.prints("3", "wait again")
 	d.must("rm -f again")
 
+	// The stop signal ends the restarts, and another signal doesn't.
+	for signal, want := range map[string]string{"TERM": "exited 0", "HUP": "running 1"} {
+		d.must("run -d --name sig --restart always box:1 sh -c 'trap exit TERM HUP; echo up; busybox sleep 999 & wait'")
+		d.comesTo("up", "logs sig")
+		d.must("kill -s %s sig", signal)
+		d.comesTo(want, "inspect -f '{{.State.Status}} {{.RestartCount}}' sig")
+		d.must("rm -f sig")
+	}
+
+	// Limits come back in the words of their last update.
+	d.must("run -d --name limited --pids-limit 50 box:1")
+	for _, c := range [][2]string{
+		{"--cpu-quota 20000", "0 20000 0 50"}, {"--cpu-period 50000", "0 20000 50000 50"},
+		{"--cpu-quota -1 --pids-limit -1", "0 -1 50000 0"},
+	} {
+		d.must("update %s limited", c[0])
+		d.prints(c[1], "inspect -f '{{with .HostConfig}}%s{{end}}' limited",
+			"{{.NanoCPUs}} {{.CPUQuota}} {{.CPUPeriod}} {{.PidsLimit}}")
+	}
+
+	archive := s.tempFile("box.tar", "")
+	d.must("tag box:1 box:2")
+	d.must("save -o %s box", archive)
+	if got := d.must("load -i %s", archive); strings.Count(got, "Loaded image: box:") != 2 {
+		t.Errorf("an archive of a repository with two tags: %s", got)
+	}
+
+	// Since version 1.42, prune removes only volumes without a chosen name.
+	d.must("volume create chosen")
+	d.post("/v1.47/volumes/create", "{}")
+	d.post("/v1.47/volumes/prune", "")
+	d.prints("chosen", "volume ls -q")
+
+	// CI runners make up names that are too long for DNS.
+	name := strings.Repeat("runner-", 12) + "1"
+	id := d.must("run -d --name %s box:1", name)
+	addr := d.must("inspect -f {{.NetworkSettings.IPAddress}} %s", name)
+	if err := contains(d.must("exec limited busybox nslookup %s", addr), id); err != nil {
+		t.Error(err)
+	}
+	d.must("rm -f limited %s", name)
+
 	d.must("network create --ipv6 --subnet 10.77.0.0/24 --aux-address router=10.77.0.2 both")
 	d.must("run -d --name up --network both box:1")
 	got := d.must("inspect -f '{{with .NetworkSettings.Networks.both}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}' up")

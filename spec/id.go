@@ -36,22 +36,33 @@ var (
 	hostRE = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9_-]*[a-zA-Z0-9])?$`)
 )
 
-// MaxNameLen is the longest name of a network, service, task or node. A name
+// MaxNameLen is the longest name of a network, service or node. A name
 // is also a DNS label, whose limit is 63 octets (RFC 1035, section 2.3.4).
 const MaxNameLen = 63
 
 // ValidateName reports why name can't name an object of the given kind
 // ("network", "service", …), or nil.
-func ValidateName(kind, name string) error {
+func ValidateName(kind, name string) error { return validateName(kind, name, MaxNameLen) }
+
+func validateName(kind, name string, most int) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("%s name is empty", kind)
-	case len(name) > MaxNameLen:
-		return fmt.Errorf("%s name %q is %d characters long: the longest allowed is %d", kind, name, len(name), MaxNameLen)
+	case len(name) > most:
+		return fmt.Errorf("%s name %q is %d characters long: the longest allowed is %d", kind, name, len(name), most)
 	case !nameRE.MatchString(name):
 		return fmt.Errorf("%s name %q: use letters, digits, '-', '_' and '.', beginning and ending with a letter or digit", kind, name)
 	}
 	return nil
+}
+
+// MaxTaskNameLen is the longest name of a standalone task, from [LevelContainers] on. Tools make up such names for
+// their containers. Above MaxNameLen a name can't be looked up in DNS.
+const MaxTaskNameLen = 128
+
+// ValidateTaskName is ValidateName for a standalone task.
+func ValidateTaskName(name string) error {
+	return validateName("task", name, MaxTaskNameLen)
 }
 
 // ValidateNewName is ValidateName for a name that nothing has yet: it may not read

@@ -206,6 +206,7 @@ type UpdateTask struct {
 	Restart   *string         `json:"restart,omitempty" level:"5"`   // nil: it stays
 	Attached  *Attached       `json:"attached,omitempty" level:"7"`
 	Unlink    string          `json:"unlink,omitempty" level:"10"` // the alias of a link to remove
+	Docker    string          `json:"docker,omitempty" level:"10"` // replaces that of spec.Task; empty: it stays
 }
 
 // Attached is what is known of another program's container (spec.Owner) since it was attached.

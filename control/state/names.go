@@ -71,7 +71,11 @@ func (s *State) newName(kind, name string, taken func(string) (other string)) er
 	if s.rules < 1 {
 		return nil
 	}
-	if err := spec.ValidateNewName(kind, name); err != nil {
+	err := spec.ValidateNewName(kind, name)
+	if kind == "task" {
+		err = cmp.Or(s.validTaskName(name), spec.NewName{Kind: kind, Name: name}.Validate())
+	}
+	if err != nil {
 		return failf(ErrInvalid, "%w", err)
 	}
 	if o := taken(name); o != "" {
@@ -115,6 +119,14 @@ func (s *State) checkTaskName(name string) error {
 		}
 		return folded(s.taskNames, name)
 	})
+}
+
+// validTaskName checks the characters and the length of a standalone task's name.
+func (s *State) validTaskName(name string) error {
+	if s.rules < spec.LevelContainers {
+		return spec.ValidateName("task", name)
+	}
+	return spec.ValidateTaskName(name)
 }
 
 // checkNodeName refuses a new name of the node with an ID.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -137,7 +138,7 @@ func (s *State) renameTask(c *RenameTask) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if err := spec.ValidateName("task", c.Name); err != nil {
+	if err := s.validTaskName(c.Name); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
 	if c.Name == t.Name {
@@ -209,7 +210,10 @@ func (s *State) updateTask(c *UpdateTask) Result {
 	if err := next.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "task %s: %w", t.Name, err)}
 	}
-	t.Spec = next
+	if len(c.Docker) > spec.MaxDocker {
+		return Result{Err: failf(ErrInvalid, "task %s: its configuration has more than %d bytes", t.Name, spec.MaxDocker)}
+	}
+	t.Spec, t.Docker = next, cmp.Or(c.Docker, t.Docker)
 	s.touchTask(t)
 	s.taskEvent(t, "update")
 	out := t.Task

@@ -112,7 +112,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	if err := s.checkID("task", c.ID); err != nil {
 		return Result{Err: err}
 	}
-	if err := spec.ValidateName("task", c.Name); err != nil {
+	if err := s.validTaskName(c.Name); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
 	if err := c.Spec.Validate(); err != nil {

@@ -64,6 +64,7 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	posted := t.Updated(&in.Resources)
 	limits, restart, warnings, err := docker.ToUpdate(had.Spec, in)
 	if err != nil {
 		return badInput(err)
@@ -82,11 +83,13 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err := limit(all); err != nil {
 		return err
 	}
-	if err := s.c.UpdateTask(ctx, &shoalv1.UpdateTaskRequest{Ref: t.Id, Resources: all, Restart: &restart}); err != nil {
+	req := &shoalv1.UpdateTaskRequest{Ref: t.GetId(), Resources: all, Restart: &restart, Docker: posted}
+	if err := s.c.UpdateTask(ctx, req); err != nil {
 		return errors.Join(err, limit(t.GetSpec().GetResources()))
 	}
 	if err := s.shows(ctx, t, func(now containers.Container) bool {
-		return api.ToResources(now.GetSpec().GetResources()) == limits && now.GetSpec().GetRestart() == restart
+		return api.ToResources(now.GetSpec().GetResources()) == limits && now.GetSpec().GetRestart() == restart &&
+			(posted == "" || now.GetDocker() != t.GetDocker())
 	}); err != nil {
 		return err
 	}

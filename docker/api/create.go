@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -47,8 +46,8 @@ func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if want := r.FormValue("platform"); want != "" && want != "linux" && !strings.HasPrefix(want, "linux/"+runtime.GOARCH) {
-		warnings = append(warnings, fmt.Sprintf("platform %s is ignored: this node runs linux/%s", want, runtime.GOARCH))
+	if text := otherPlatform(r); text != "" {
+		warnings = append(warnings, text)
 	}
 	m, err := s.info(ctx)
 	if err != nil {
@@ -107,6 +106,9 @@ func (s *Server) toCreate(
 		return posted, nil, nil, err
 	}
 	h := cmp.Or(in.HostConfig, &container.HostConfig{})
+	if h.PidsLimit != nil && *h.PidsLimit <= 0 {
+		h.PidsLimit = nil
+	}
 	config := docker.WithImage(*in.Config, image)
 	if len(config.Entrypoint)+len(config.Cmd) == 0 {
 		return posted, nil, nil, status(http.StatusBadRequest, "no command specified: the image has none")

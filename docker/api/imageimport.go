@@ -29,6 +29,10 @@ func (s *Server) imageImport(w http.ResponseWriter, r *http.Request) error {
 	if from := query.Get("fromSrc"); from != "-" {
 		return status(http.StatusNotImplemented, "importing from a URL is not supported: run 'curl URL | docker import -'")
 	}
+	if otherPlatform(r) != "" {
+		return status(http.StatusBadRequest, "can't import for platform %s: this node has only images for linux/%s",
+			query.Get("platform"), runtime.GOARCH)
+	}
 	var names []string
 	if name := query.Get("repo"); name != "" {
 		if tag := query.Get("tag"); tag != "" {

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"connectrpc.com/connect"
+	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/jsonstream"
@@ -71,6 +73,15 @@ func (s *Server) imageInspect(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, out)
 }
 
+// otherPlatform returns a warning if a request asks for another platform than this node's.
+func otherPlatform(r *http.Request) string {
+	want := r.URL.Query().Get("platform")
+	if p, err := platforms.Parse(want); want == "" || err == nil && p.OS == "linux" && p.Architecture == runtime.GOARCH {
+		return ""
+	}
+	return fmt.Sprintf("platform %s is ignored: this node runs linux/%s", want, runtime.GOARCH)
+}
+
 // retrying ends what a pull says of itself when it has failed, and tries again.
 var retrying = regexp.MustCompile(`: trying again in [0-9a-z.]+$`)
 
@@ -99,6 +110,9 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 			end := "Status: Downloaded newer image for " + name
 			if m.Unchanged {
 				end = "Status: Image is up to date for " + name
+			}
+			if text := otherPlatform(r); text != "" {
+				_ = p.say(jsonstream.Message{Status: "WARNING: " + text}) // the next line meets the same error
 			}
 			if err := errors.Join(p.say(jsonstream.Message{Status: "Digest: " + digest}), p.say(jsonstream.Message{Status: end})); err != nil {
 				return err

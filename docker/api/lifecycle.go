@@ -101,7 +101,7 @@ func (s *Server) containerStop(w http.ResponseWriter, r *http.Request) error {
 	return noContent(w, s.stop(r.Context(), c, how))
 }
 
-// containerKill sends a signal. SIGKILL also ends the container's restarts, and is waited for.
+// containerKill sends a signal. SIGKILL and the stop signal also end the container's restarts. SIGKILL is waited for.
 func (s *Server) containerKill(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), cmp.Or(r.FormValue("signal"), "KILL")
 	signal, err := spec.ParseSignal(name)
@@ -118,7 +118,9 @@ func (s *Server) containerKill(w http.ResponseWriter, r *http.Request) error {
 	case signal == syscall.SIGKILL && c.GetSpec().GetRestart() != "":
 		return noContent(w, s.stop(ctx, c, atOnce()))
 	}
-	_, err = s.c.Node.Kill(ctx, client.ForNode(&shoalv1.KillRequest{Task: c.GetId(), Signal: name}, c.GetNode()))
+	stops, _ := spec.ParseSignal(cmp.Or(c.GetSpec().GetStopSignal(), "TERM"))
+	req := &shoalv1.KillRequest{Task: c.GetId(), Signal: name, Last: signal == stops}
+	_, err = s.c.Node.Kill(ctx, client.ForNode(req, c.GetNode()))
 	if err == nil && signal == syscall.SIGKILL {
 		err = s.ended(ctx, c, func(now containers.Container) bool {
 			return now.Life.GetFinishedNs() != c.Life.GetFinishedNs()
@@ -151,7 +153,7 @@ func (s *Server) containerStart(w http.ResponseWriter, r *http.Request) error {
 
 // containerRestart stops and starts a container. That of a service is stopped, and the service starts another.
 func (s *Server) containerRestart(w http.ResponseWriter, r *http.Request) error {
-	ctx := r.Context()
+	ctx := serving(r) // its event comes even if the client doesn't wait
 	c, how, err := s.toStop(r)
 	if err != nil {
 		return err

@@ -76,6 +76,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r = r.Clone(context.WithValue(r.Context(), versionKey{}, minor))
 		r.URL.Path, r.URL.RawPath = m[3], ""
 	}
+	if r.URL.Path == "/networks/" { // which Docker has, too
+		r.URL.Path = "/networks"
+	}
 	if path.Clean(r.URL.Path) != r.URL.Path { // which the mux would redirect, and clients don't follow
 		s.fail(w, r, status(http.StatusNotFound, "page not found"))
 		return

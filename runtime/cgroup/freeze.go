@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -73,6 +74,10 @@ func LinuxUpdate(r spec.Resources) *specs.LinuxResources {
 	if none := int64(-1); r.PidsLimit() < 0 && Supported().has("pids") {
 		out.Pids = &specs.LinuxPids{Limit: &none}
 	}
+	if r.NanoCPUs == 0 && Supported().has("cpu") {
+		out.CPU = cmp.Or(out.CPU, &specs.LinuxCPU{})
+		out.CPU.Quota = new(int64(-1))
+	}
 	return out
 }
 
@@ -92,6 +97,7 @@ func Update(path string, r spec.Resources) error {
 			return fmt.Errorf("control group %s: %w", path, err)
 		}
 		lift[filepath.Join("pids", path, "pids.max")] = "max"
+		lift[filepath.Join("cpu", path, "cpu.cfs_quota_us")] = "-1"
 	} else {
 		v2 := cgroup2.ToResources(res)
 		if v2.Memory != nil && r.MemorySwap == -1 {
@@ -105,10 +111,13 @@ func Update(path string, r spec.Resources) error {
 		if err != nil {
 			return fmt.Errorf("control group %s: %w", path, err)
 		}
-		lift[filepath.Join(path, "pids.max")] = "max"
+		lift[filepath.Join(path, "pids.max")], lift[filepath.Join(path, "cpu.max")] = "max", "max"
 	}
 	for file, text := range lift {
 		if strings.HasSuffix(file, "pids.max") && (r.PidsLimit() > 0 || !s.has("pids")) {
+			continue
+		}
+		if strings.HasPrefix(filepath.Base(file), "cpu.") && (r.NanoCPUs > 0 || !s.has("cpu")) {
 			continue
 		}
 		if err := os.WriteFile(filepath.Join(mountpoint, file), []byte(text), 0); err != nil && !errors.Is(err, os.ErrNotExist) {

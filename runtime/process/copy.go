@@ -279,6 +279,9 @@ func copyIn(in io.Reader, path string, source *runtime.CopySource, o *archive.Ta
 	}
 	dir := to.Path
 	if source == nil {
+		if !to.Exists {
+			return errors.New("destination does not exist")
+		}
 		if !to.IsDir {
 			return errors.New("destination must be a directory")
 		}

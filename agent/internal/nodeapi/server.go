@@ -36,6 +36,7 @@ type Tasks interface {
 	MarkExitRead(id string)
 	Pause(ctx context.Context, id string, freeze bool) error
 	Resumed(id string)
+	LastRun(id string)
 }
 
 // Config is what a Server needs of its node.

@@ -32,6 +32,9 @@ func (a *Server) Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequ
 			a.cfg.Journal.Container(t, "kill", "signal", strconv.Itoa(int(n)))
 		}
 	}
+	if req.Msg.GetLast() {
+		a.cfg.Tasks.LastRun(t.ID)
+	}
 	err = a.cfg.Runtime.Signal(ctx, t.ID, req.Msg.Signal)
 	if errors.Is(err, runtime.ErrNotFound) {
 		err = errors.New("its program is not running")

@@ -22,6 +22,7 @@ type Program struct {
 	Made       bool // the task is ready for its first start, or is past that
 	Running    bool
 	Restarting bool // it has ended, and its restart policy starts it again
+	Last       bool // a user has asked it to end, so its restart policy doesn't start it again
 	PID        int
 	Started    time.Time // last; zero: never
 	Finished   time.Time
@@ -57,6 +58,15 @@ func (m *Tasks) Local(id string) (Local, bool) {
 	out := Local{Task: r.task, Hostname: hostname(r.task), Program: r.program, Removing: r.forgoten}
 	out.Task.Status, out.Task.Status.Paused = r.status, r.fit.paused
 	return out, true
+}
+
+// LastRun keeps a task's restart policy from starting the program again when that ends.
+func (m *Tasks) LastRun(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r := m.runners[id]; r != nil {
+		r.program.Last = r.program.Running
+	}
 }
 
 // record adds an event of the task to the node's journal.

@@ -68,6 +68,9 @@ func (r *runner) again(st runtime.Status) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.task
+	if r.program.Last {
+		return false
+	}
 	return !r.forgoten && t.Desired == spec.DesiredRunning && t.Service == "" && t.Spec.RestartsAfter(st.ExitCode != 0 || st.Err != "", t.Attempt)
 }
 

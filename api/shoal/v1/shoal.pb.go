@@ -5802,6 +5802,7 @@ type UpdateTaskRequest struct {
 	Restart       *string                `protobuf:"bytes,3,opt,name=restart,proto3,oneof" json:"restart,omitempty"` // absent: it stays
 	Attached      *Attached              `protobuf:"bytes,4,opt,name=attached,proto3" json:"attached,omitempty"`
 	Unlink        string                 `protobuf:"bytes,5,opt,name=unlink,proto3" json:"unlink,omitempty"` // the alias of a link to remove
+	Docker        string                 `protobuf:"bytes,6,opt,name=docker,proto3" json:"docker,omitempty"` // replaces that of Task; empty: it stays
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5867,6 +5868,13 @@ func (x *UpdateTaskRequest) GetAttached() *Attached {
 func (x *UpdateTaskRequest) GetUnlink() string {
 	if x != nil {
 		return x.Unlink
+	}
+	return ""
+}
+
+func (x *UpdateTaskRequest) GetDocker() string {
+	if x != nil {
+		return x.Docker
 	}
 	return ""
 }
@@ -12619,6 +12627,7 @@ type KillRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`     // ID
 	Signal        string                 `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"` // a name or a number
+	Last          bool                   `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`    // its restart policy doesn't apply to the program's next end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12665,6 +12674,13 @@ func (x *KillRequest) GetSignal() string {
 		return x.Signal
 	}
 	return ""
+}
+
+func (x *KillRequest) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
 }
 
 type KillResponse struct {
@@ -18707,13 +18723,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"8\n" +
 	"\x12RenameTaskResponse\x12\"\n" +
-	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\"\xcb\x01\n" +
+	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\"\xe3\x01\n" +
 	"\x11UpdateTaskRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x121\n" +
 	"\tresources\x18\x02 \x01(\v2\x13.shoal.v1.ResourcesR\tresources\x12\x1d\n" +
 	"\arestart\x18\x03 \x01(\tH\x00R\arestart\x88\x01\x01\x12.\n" +
 	"\battached\x18\x04 \x01(\v2\x12.shoal.v1.AttachedR\battached\x12\x16\n" +
-	"\x06unlink\x18\x05 \x01(\tR\x06unlinkB\n" +
+	"\x06unlink\x18\x05 \x01(\tR\x06unlink\x12\x16\n" +
+	"\x06docker\x18\x06 \x01(\tR\x06dockerB\n" +
 	"\n" +
 	"\b_restart\"Q\n" +
 	"\x15ListAttachableRequest\x12\x12\n" +
@@ -19353,10 +19370,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x03 \x01(\bH\x00R\x04done\x12\x18\n" +
 	"\x06failed\x18\x04 \x01(\tH\x00R\x06failedB\x05\n" +
-	"\x03msg\"9\n" +
+	"\x03msg\"M\n" +
 	"\vKillRequest\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\tR\x06signal\"\x0e\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\bR\x04last\"\x0e\n" +
 	"\fKillResponse\":\n" +
 	"\fPauseRequest\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x16\n" +

@@ -87,8 +87,8 @@ func withUpdates(posted, now *container.HostConfig, t spec.TaskSpec) *container.
 	}
 	posted.Memory, posted.MemorySwap, posted.MemoryReservation = r.Memory, r.MemorySwap, r.MemoryLow
 	posted.CPUShares, posted.CpusetCpus = r.CPUShares, r.CpusetCPUs
-	if posted.PidsLimit = nil; r.Pids > 0 {
-		posted.PidsLimit = &r.Pids
+	if then.Pids != r.Pids {
+		posted.PidsLimit = new(max(r.Pids, 0))
 	}
 	if restart != t.Restart {
 		posted.RestartPolicy = now.RestartPolicy
@@ -244,7 +244,7 @@ func (c Container) Summary(nets docker.Networks) (container.Summary, error) {
 		State: c.Status(), Status: c.statusText(), Ports: []container.PortSummary{}, SizeRw: c.Life.GetSize(),
 		NetworkSettings: &container.NetworkSettingsSummary{Networks: d.NetworkSettings.Networks},
 	}
-	out.HostConfig.NetworkMode = string(d.HostConfig.NetworkMode)
+	out.HostConfig.NetworkMode, out.HostConfig.Annotations = string(d.HostConfig.NetworkMode), d.HostConfig.Annotations
 	for port, bindings := range d.NetworkSettings.Ports {
 		p := container.PortSummary{PrivatePort: port.Num(), Type: string(port.Proto())}
 		if len(bindings) == 0 {

@@ -40,8 +40,35 @@ func (c Container) Posted() (p Posted) {
 	return p
 }
 
+// Updated returns what a container keeps after an update of its limits, or "" if that stays. A quota and a period
+// belong together, so it adds to the update the one that the client has left out.
+func (c Container) Updated(in *container.Resources) string {
+	p := c.Posted()
+	h := p.HostConfig
+	if h == nil {
+		return ""
+	}
+	switch {
+	case in.CPUQuota != 0 || in.CPUPeriod != 0 && in.NanoCPUs == 0:
+		in.CPUQuota, in.CPUPeriod = cmp.Or(in.CPUQuota, h.CPUQuota), cmp.Or(in.CPUPeriod, h.CPUPeriod)
+		h.NanoCPUs, h.CPUQuota, h.CPUPeriod = in.NanoCPUs, in.CPUQuota, in.CPUPeriod
+	case in.NanoCPUs != 0:
+		h.NanoCPUs, h.CPUQuota, h.CPUPeriod = in.NanoCPUs, 0, 0
+	}
+	if in.PidsLimit != nil {
+		h.PidsLimit = new(max(*in.PidsLimit, 0))
+	}
+	if text, whole := p.Encode(); whole && text != c.GetDocker() {
+		return text
+	}
+	return ""
+}
+
 // WithRestOfImage adds to a configuration what its node takes from the image when it starts the container.
 func WithRestOfImage(c, image container.Config) *container.Config {
+	if c.WorkingDir != "" {
+		c.WorkingDir = path.Clean(c.WorkingDir)
+	}
 	c.StopSignal = cmp.Or(c.StopSignal, image.StopSignal)
 	if len(image.Volumes) > 0 {
 		volumes := maps.Clone(image.Volumes)
