@@ -19,7 +19,10 @@ import (
 
 // Levels has a commit of each feature level, by level: what is stored has its format.
 // docs/upgrade.md lists them, too.
-var Levels = []string{"cf9e416", FirstLevel, "1f3244a", "81a690c", Released, "acf3664", "a3008e0", "b247dad", "4cc0a91", "0e1e1f6"}
+var Levels = []string{
+	"cf9e416", FirstLevel, "1f3244a", "81a690c", Released, "acf3664", "a3008e0", "b247dad", "4cc0a91", "0e1e1f6",
+	"7318ba9",
+}
 
 // FirstLevel is the commit of the first build that has a feature level: all newer ones
 // work with it in one cluster.
