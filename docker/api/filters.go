@@ -128,25 +128,26 @@ func (f filters) until() (time.Time, error) {
 	if len(f["until"]) > 1 {
 		return time.Time{}, status(http.StatusBadRequest, "more than one until filter specified")
 	}
-	for _, text := range f["until"] {
-		if ago, err := time.ParseDuration(text); err == nil && text != "0" {
-			return time.Now().Add(-ago), nil
-		}
-		for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02T15", time.DateOnly} {
-			for _, zone := range []string{"", "Z07:00"} {
-				if at, err := time.ParseInLocation(layout+zone, text, time.Local); err == nil {
-					return at, nil
-				}
+	if len(f["until"]) == 0 {
+		return time.Time{}, nil
+	}
+	text := f["until"][0]
+	if ago, err := time.ParseDuration(text); err == nil && text != "0" {
+		return time.Now().Add(-ago), nil
+	}
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02T15", time.DateOnly} {
+		for _, zone := range []string{"", "Z07:00"} {
+			if at, err := time.ParseInLocation(layout+zone, text, time.Local); err == nil {
+				return at, nil
 			}
 		}
-		at, err := unixTime(text)
-		if err != nil {
-			return at, status(http.StatusBadRequest, "invalid filter 'until=%s': use a duration like 24h, a date, or "+
-				"seconds since 1970", text)
-		}
-		return cmp.Or(at, time.Unix(0, 0)), nil
 	}
-	return time.Time{}, nil
+	at, err := unixTime(text)
+	if err != nil {
+		return at, status(http.StatusBadRequest, "invalid filter 'until=%s': use a duration like 24h, a date, or "+
+			"seconds since 1970", text)
+	}
+	return cmp.Or(at, time.Unix(0, 0)), nil
 }
 
 // pruneFilter reads the filters that prune has for all kinds of objects, and those named. Its function tells whether
