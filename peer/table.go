@@ -121,6 +121,7 @@ var Table = map[string]Rule{
 	"/shoal.v1.Node/Trace":        onNode(),
 	"/shoal.v1.Node/Probe":        onNode(),
 	"/shoal.v1.Node/Requests":     onNode(),
+	"/shoal.v1.Node/RouteStats":   onNode(),
 	"/shoal.v1.Node/Examine":      onNode(),
 	"/shoal.v1.Node/Flows":        onNode(),
 

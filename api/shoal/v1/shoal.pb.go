@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
 }
 
 type Network struct {
@@ -10439,6 +10439,111 @@ func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
 	return nil
 }
 
+type RouteStatsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteStatsRequest) Reset() {
+	*x = RouteStatsRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteStatsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteStatsRequest) ProtoMessage() {}
+
+func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
+func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+}
+
+func (x *RouteStatsRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+// RouteStatsResponse has counts since the agent started. They only grow while their route exists.
+type RouteStatsResponse struct {
+	state           protoimpl.MessageState      `protogen:"open.v1"`
+	Routes          []*RouteStatsResponse_Route `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"`                                                    // those that had requests
+	LatencyBoundsUs []uint64                    `protobuf:"varint,2,rep,packed,name=latency_bounds_us,json=latencyBoundsUs,proto3" json:"latency_bounds_us,omitempty"` // upper bounds, ascending
+	Serving         bool                        `protobuf:"varint,3,opt,name=serving,proto3" json:"serving,omitempty"`                                                 // the node's proxy accepts connections
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *RouteStatsResponse) Reset() {
+	*x = RouteStatsResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteStatsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteStatsResponse) ProtoMessage() {}
+
+func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
+func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+}
+
+func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *RouteStatsResponse) GetLatencyBoundsUs() []uint64 {
+	if x != nil {
+		return x.LatencyBoundsUs
+	}
+	return nil
+}
+
+func (x *RouteStatsResponse) GetServing() bool {
+	if x != nil {
+		return x.Serving
+	}
+	return false
+}
+
 type FlowsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -10447,7 +10552,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10459,7 +10564,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10472,7 +10577,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 type FlowsResponse struct {
@@ -10485,7 +10590,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10497,7 +10602,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10510,7 +10615,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -10543,7 +10648,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10555,7 +10660,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10568,7 +10673,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -10639,7 +10744,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10651,7 +10756,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10664,7 +10769,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -10747,7 +10852,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10759,7 +10864,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10772,7 +10877,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -10798,7 +10903,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10810,7 +10915,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10823,7 +10928,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -10847,7 +10952,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10859,7 +10964,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10872,7 +10977,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -10932,7 +11037,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10944,7 +11049,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10957,7 +11062,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -11066,7 +11171,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11078,7 +11183,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11091,7 +11196,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 type TasksResponse struct {
@@ -11103,7 +11208,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11115,7 +11220,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11128,7 +11233,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -11148,7 +11253,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11160,7 +11265,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11173,7 +11278,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -11201,7 +11306,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11213,7 +11318,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11226,7 +11331,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -11277,7 +11382,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11289,7 +11394,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11302,7 +11407,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -11419,7 +11524,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11431,7 +11536,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11444,7 +11549,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -11462,7 +11567,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11474,7 +11579,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11487,7 +11592,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 type RegistryLoginRequest struct {
@@ -11499,7 +11604,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11511,7 +11616,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11524,7 +11629,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -11542,7 +11647,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11554,7 +11659,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11567,7 +11672,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 type VolumeKeepRequest struct {
@@ -11579,7 +11684,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11591,7 +11696,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11604,7 +11709,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -11622,7 +11727,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11634,7 +11739,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11647,7 +11752,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 type StatsRequest struct {
@@ -11660,7 +11765,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11672,7 +11777,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11685,7 +11790,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -11713,7 +11818,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11725,7 +11830,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11738,7 +11843,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -11771,7 +11876,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11783,7 +11888,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11796,7 +11901,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -11817,7 +11922,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11829,7 +11934,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11842,7 +11947,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -11882,7 +11987,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11894,7 +11999,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11907,7 +12012,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -12006,7 +12111,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12018,7 +12123,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12031,7 +12136,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -12056,7 +12161,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12068,7 +12173,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12081,7 +12186,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 type ExecResponse struct {
@@ -12098,7 +12203,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12110,7 +12215,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12123,7 +12228,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -12195,7 +12300,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12207,7 +12312,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12220,7 +12325,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -12273,7 +12378,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12285,7 +12390,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12298,7 +12403,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -12362,7 +12467,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12374,7 +12479,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12387,7 +12492,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *CopySource) GetPath() string {
@@ -12425,7 +12530,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12437,7 +12542,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12450,7 +12555,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -12524,7 +12629,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12536,7 +12641,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12549,7 +12654,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -12634,7 +12739,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12646,7 +12751,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12659,7 +12764,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -12691,7 +12796,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +12808,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12716,7 +12821,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 type PauseRequest struct {
@@ -12729,7 +12834,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12741,7 +12846,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12754,7 +12859,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -12779,7 +12884,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12791,7 +12896,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12804,7 +12909,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 type LimitRequest struct {
@@ -12817,7 +12922,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12829,7 +12934,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12842,7 +12947,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -12867,7 +12972,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12879,7 +12984,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12892,7 +12997,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 type ChangesRequest struct {
@@ -12904,7 +13009,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12916,7 +13021,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12929,7 +13034,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -12948,7 +13053,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12960,7 +13065,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12973,7 +13078,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -12992,7 +13097,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13004,7 +13109,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13017,7 +13122,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -13036,7 +13141,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13048,7 +13153,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13061,7 +13166,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -13085,7 +13190,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13097,7 +13202,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13110,7 +13215,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -13164,7 +13269,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13176,7 +13281,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13189,7 +13294,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -13209,7 +13314,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13221,7 +13326,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13234,7 +13339,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -13260,7 +13365,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13272,7 +13377,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13285,7 +13390,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -13304,7 +13409,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13316,7 +13421,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13329,7 +13434,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -13348,7 +13453,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13360,7 +13465,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13373,7 +13478,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -13391,7 +13496,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13403,7 +13508,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13416,7 +13521,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 type SaveSnapshotResponse struct {
@@ -13428,7 +13533,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13440,7 +13545,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13453,7 +13558,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -13480,7 +13585,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13492,7 +13597,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13505,7 +13610,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Image) GetName() string {
@@ -13579,7 +13684,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13591,7 +13696,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13604,7 +13709,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 type ImageListResponse struct {
@@ -13617,7 +13722,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13629,7 +13734,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13642,7 +13747,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -13670,7 +13775,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13682,7 +13787,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13695,7 +13800,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -13731,7 +13836,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13743,7 +13848,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13756,7 +13861,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -13800,7 +13905,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13812,7 +13917,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13825,7 +13930,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -13866,7 +13971,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13878,7 +13983,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13891,7 +13996,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -13919,7 +14024,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13931,7 +14036,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13944,7 +14049,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -13978,7 +14083,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13990,7 +14095,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14003,7 +14108,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -14033,7 +14138,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14045,7 +14150,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14058,7 +14163,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -14092,7 +14197,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14104,7 +14209,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14117,7 +14222,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -14144,7 +14249,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14156,7 +14261,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14169,7 +14274,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -14196,7 +14301,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14208,7 +14313,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14221,7 +14326,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -14247,7 +14352,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14259,7 +14364,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14272,7 +14377,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -14292,7 +14397,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14304,7 +14409,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14317,7 +14422,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -14344,7 +14449,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14356,7 +14461,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14369,7 +14474,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -14395,7 +14500,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14407,7 +14512,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14420,7 +14525,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -14441,7 +14546,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14453,7 +14558,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14466,7 +14571,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -14491,7 +14596,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14503,7 +14608,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14516,7 +14621,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 type ImageSaveRequest struct {
@@ -14528,7 +14633,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14540,7 +14645,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14553,7 +14658,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -14572,7 +14677,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14584,7 +14689,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14597,7 +14702,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -14619,7 +14724,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14631,7 +14736,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14644,7 +14749,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -14688,7 +14793,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14700,7 +14805,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14713,7 +14818,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -14762,7 +14867,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14774,7 +14879,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14787,7 +14892,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -14828,7 +14933,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14840,7 +14945,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14853,7 +14958,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *Volume) GetName() string {
@@ -14927,7 +15032,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14939,7 +15044,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14952,7 +15057,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 type VolumeListResponse struct {
@@ -14966,7 +15071,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14978,7 +15083,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14991,7 +15096,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -15027,7 +15132,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15039,7 +15144,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15052,7 +15157,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -15092,7 +15197,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15104,7 +15209,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15117,7 +15222,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -15137,7 +15242,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15149,7 +15254,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15162,7 +15267,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -15187,7 +15292,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15199,7 +15304,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15212,7 +15317,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 type VolumeExportRequest struct {
@@ -15224,7 +15329,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15236,7 +15341,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15249,7 +15354,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -15268,7 +15373,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15280,7 +15385,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15293,7 +15398,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -15313,7 +15418,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15325,7 +15430,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15338,7 +15443,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -15363,7 +15468,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15375,7 +15480,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15388,7 +15493,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 type VolumeReadRequest struct {
@@ -15404,7 +15509,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15416,7 +15521,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15429,7 +15534,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -15477,7 +15582,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15489,7 +15594,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15502,7 +15607,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -15531,7 +15636,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15543,7 +15648,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15556,7 +15661,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -15590,7 +15695,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15602,7 +15707,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15615,7 +15720,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -15633,7 +15738,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15645,7 +15750,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15658,7 +15763,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 type InfoRequest struct {
@@ -15669,7 +15774,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15681,7 +15786,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15694,7 +15799,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 type InfoResponse struct {
@@ -15732,7 +15837,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15744,7 +15849,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15757,7 +15862,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -15963,7 +16068,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15975,7 +16080,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15988,7 +16093,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -16083,7 +16188,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16095,7 +16200,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16108,7 +16213,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -16175,7 +16280,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16187,7 +16292,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16200,7 +16305,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -16262,7 +16367,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16274,7 +16379,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16287,7 +16392,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -16313,7 +16418,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16325,7 +16430,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16338,7 +16443,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -16356,7 +16461,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16368,7 +16473,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16381,7 +16486,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 type DoctorRequest struct {
@@ -16392,7 +16497,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16404,7 +16509,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16417,7 +16522,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 type DoctorResponse struct {
@@ -16430,7 +16535,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16442,7 +16547,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16455,7 +16560,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -16484,7 +16589,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16496,7 +16601,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16551,7 +16656,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16563,7 +16668,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16610,7 +16715,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16622,7 +16727,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16662,7 +16767,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16674,7 +16779,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16720,7 +16825,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16732,7 +16837,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16813,7 +16918,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16825,7 +16930,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16890,7 +16995,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16902,7 +17007,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16966,7 +17071,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16978,7 +17083,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17037,7 +17142,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17049,7 +17154,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17114,6 +17219,84 @@ func (x *RequestsResponse_Minute) GetSentBytes() uint64 {
 	return 0
 }
 
+type RouteStatsResponse_Route struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Service  string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`                                                                               // ID
+	Route    string                 `protobuf:"bytes,2,opt,name=route,proto3" json:"route,omitempty"`                                                                                   // HOST[/PATH], after http:// if it has no TLS
+	Requests map[uint32]uint64      `protobuf:"bytes,3,rep,name=requests,proto3" json:"requests,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by status code; 499: the client left before the response
+	// Requests by the time until their response began: one count for each of latency_bounds_us, and
+	// one for slower requests. Each request is in one count.
+	Latency       []uint64 `protobuf:"varint,4,rep,packed,name=latency,proto3" json:"latency,omitempty"`
+	LatencySumUs  uint64   `protobuf:"varint,5,opt,name=latency_sum_us,json=latencySumUs,proto3" json:"latency_sum_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteStatsResponse_Route) Reset() {
+	*x = RouteStatsResponse_Route{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteStatsResponse_Route) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteStatsResponse_Route) ProtoMessage() {}
+
+func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
+func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144, 0}
+}
+
+func (x *RouteStatsResponse_Route) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RouteStatsResponse_Route) GetRoute() string {
+	if x != nil {
+		return x.Route
+	}
+	return ""
+}
+
+func (x *RouteStatsResponse_Route) GetRequests() map[uint32]uint64 {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+func (x *RouteStatsResponse_Route) GetLatency() []uint64 {
+	if x != nil {
+		return x.Latency
+	}
+	return nil
+}
+
+func (x *RouteStatsResponse_Route) GetLatencySumUs() uint64 {
+	if x != nil {
+		return x.LatencySumUs
+	}
+	return 0
+}
+
 type TraceResponse_Step struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Where         string                 `protobuf:"bytes,1,opt,name=where,proto3" json:"where,omitempty"` // "task web.1", "network app" or "host"
@@ -17126,7 +17309,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17138,7 +17321,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17151,7 +17334,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -17194,7 +17377,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17206,7 +17389,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17219,7 +17402,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -17277,7 +17460,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17289,7 +17472,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17302,7 +17485,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -17445,7 +17628,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17457,7 +17640,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17470,7 +17653,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -17512,7 +17695,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17524,7 +17707,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17537,7 +17720,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -17574,7 +17757,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17586,7 +17769,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17599,7 +17782,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -17660,7 +17843,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17672,7 +17855,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17685,7 +17868,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -17803,7 +17986,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17815,7 +17998,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17828,7 +18011,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -17859,7 +18042,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17871,7 +18054,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17884,7 +18067,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -17939,7 +18122,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17951,7 +18134,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17964,7 +18147,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -17993,7 +18176,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18005,7 +18188,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18018,7 +18201,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -18064,7 +18247,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18076,7 +18259,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18089,7 +18272,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -19139,7 +19322,22 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\adropped\x18\x05 \x01(\x04R\adropped\x12%\n" +
 	"\x0ereceived_bytes\x18\x06 \x01(\x04R\rreceivedBytes\x12\x1d\n" +
 	"\n" +
-	"sent_bytes\x18\a \x01(\x04R\tsentBytes\"\x0e\n" +
+	"sent_bytes\x18\a \x01(\x04R\tsentBytes\"-\n" +
+	"\x11RouteStatsRequest\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\"\x9b\x03\n" +
+	"\x12RouteStatsResponse\x12:\n" +
+	"\x06routes\x18\x01 \x03(\v2\".shoal.v1.RouteStatsResponse.RouteR\x06routes\x12*\n" +
+	"\x11latency_bounds_us\x18\x02 \x03(\x04R\x0flatencyBoundsUs\x12\x18\n" +
+	"\aserving\x18\x03 \x01(\bR\aserving\x1a\x82\x02\n" +
+	"\x05Route\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x14\n" +
+	"\x05route\x18\x02 \x01(\tR\x05route\x12L\n" +
+	"\brequests\x18\x03 \x03(\v20.shoal.v1.RouteStatsResponse.Route.RequestsEntryR\brequests\x12\x18\n" +
+	"\alatency\x18\x04 \x03(\x04R\alatency\x12$\n" +
+	"\x0elatency_sum_us\x18\x05 \x01(\x04R\flatencySumUs\x1a;\n" +
+	"\rRequestsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x0e\n" +
 	"\fFlowsRequest\"G\n" +
 	"\rFlowsResponse\x12$\n" +
 	"\x05flows\x18\x01 \x03(\v2\x0e.shoal.v1.FlowR\x05flows\x12\x10\n" +
@@ -19727,7 +19925,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
 	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12M\n" +
 	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse\x12P\n" +
-	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse2\xd6\x16\n" +
+	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse2\x9f\x17\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -19776,7 +19974,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05Trace\x12\x16.shoal.v1.TraceRequest\x1a\x17.shoal.v1.TraceResponse\x128\n" +
 	"\x05Probe\x12\x16.shoal.v1.ProbeRequest\x1a\x17.shoal.v1.ProbeResponse\x128\n" +
 	"\x05Flows\x12\x16.shoal.v1.FlowsRequest\x1a\x17.shoal.v1.FlowsResponse\x12A\n" +
-	"\bRequests\x12\x19.shoal.v1.RequestsRequest\x1a\x1a.shoal.v1.RequestsResponse\x12<\n" +
+	"\bRequests\x12\x19.shoal.v1.RequestsRequest\x1a\x1a.shoal.v1.RequestsResponse\x12G\n" +
+	"\n" +
+	"RouteStats\x12\x1b.shoal.v1.RouteStatsRequest\x1a\x1c.shoal.v1.RouteStatsResponse\x12<\n" +
 	"\aExamine\x12\x17.shoal.v1.DoctorRequest\x1a\x18.shoal.v1.DoctorResponse2\xad\x03\n" +
 	"\x05Local\x125\n" +
 	"\x04Info\x12\x15.shoal.v1.InfoRequest\x1a\x16.shoal.v1.InfoResponse\x125\n" +
@@ -19800,7 +20000,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 291)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 295)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                     // 1: shoal.v1.Network
@@ -19946,161 +20146,165 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*SyncVolumesResponse)(nil),         // 141: shoal.v1.SyncVolumesResponse
 	(*RequestsRequest)(nil),             // 142: shoal.v1.RequestsRequest
 	(*RequestsResponse)(nil),            // 143: shoal.v1.RequestsResponse
-	(*FlowsRequest)(nil),                // 144: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 145: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 146: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 147: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                // 148: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 149: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                 // 150: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 151: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 152: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 153: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),           // 154: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),          // 155: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                   // 156: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),          // 157: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),         // 158: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),        // 159: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),       // 160: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),           // 161: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),          // 162: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                // 163: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 164: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 165: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 166: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 167: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 168: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 169: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 170: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 171: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 172: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 173: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 174: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 175: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 176: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 177: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 178: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 179: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 180: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 181: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 182: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 183: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 184: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 185: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 186: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 187: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 188: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 189: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 190: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 191: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 192: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 193: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 194: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 195: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 196: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 197: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 198: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 199: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 200: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 201: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 202: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 203: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 204: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 205: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 206: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 207: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 208: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 209: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 210: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 211: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 212: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 213: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 214: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 215: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 216: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 217: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 218: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 219: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 220: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 221: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 222: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 223: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 224: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 225: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 226: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 227: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 228: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),           // 229: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),          // 230: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),      // 231: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 232: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 233: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 234: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 235: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 236: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 237: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 238: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 239: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 240: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 241: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 242: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 243: shoal.v1.DoctorResponse
-	nil,                                 // 244: shoal.v1.Network.LabelsEntry
-	nil,                                 // 245: shoal.v1.Network.OptionsEntry
-	nil,                                 // 246: shoal.v1.Network.ReservedEntry
-	nil,                                 // 247: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 248: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 249: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 250: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 251: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 252: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 253: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 254: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 255: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 256: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 257: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 258: shoal.v1.Event.AttributesEntry
-	nil,                                 // 259: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 260: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 261: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 262: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 263: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 264: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 265: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 266: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 267: shoal.v1.ReportRequest.FindingsEntry
-	(*ReportRequest_Fault)(nil),         // 268: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 269: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 270: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 271: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Image)(nil),   // 272: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 273: shoal.v1.RequestsResponse.Minute
-	(*TraceResponse_Step)(nil),          // 274: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 275: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 276: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 277: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 278: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 279: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 280: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 281: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 282: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 283: shoal.v1.ChangesResponse.Change
-	nil,                                 // 284: shoal.v1.Image.LabelsEntry
-	nil,                                 // 285: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 286: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 287: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 288: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 289: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 290: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 291: shoal.v1.DoctorResponse.Object
+	(*RouteStatsRequest)(nil),           // 144: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),          // 145: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                // 146: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),               // 147: shoal.v1.FlowsResponse
+	(*Flow)(nil),                        // 148: shoal.v1.Flow
+	(*TraceRequest)(nil),                // 149: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                // 150: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 151: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                 // 152: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),               // 153: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                // 154: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),               // 155: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),           // 156: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),          // 157: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                   // 158: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),          // 159: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),         // 160: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),        // 161: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),       // 162: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),           // 163: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),          // 164: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                // 165: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),               // 166: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),               // 167: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),              // 168: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                 // 169: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),               // 170: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),              // 171: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                // 172: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                 // 173: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                // 174: shoal.v1.LogsResponse
+	(*CopySource)(nil),                  // 175: shoal.v1.CopySource
+	(*CopyRequest)(nil),                 // 176: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                // 177: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                 // 178: shoal.v1.KillRequest
+	(*KillResponse)(nil),                // 179: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                // 180: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),               // 181: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                // 182: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),               // 183: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),              // 184: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),             // 185: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),               // 186: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),              // 187: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),               // 188: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),              // 189: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                  // 190: shoal.v1.TopRequest
+	(*TopResponse)(nil),                 // 191: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                 // 192: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                // 193: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),         // 194: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 195: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                       // 196: shoal.v1.Image
+	(*ImageListRequest)(nil),            // 197: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),           // 198: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),            // 199: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),           // 200: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),               // 201: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),            // 202: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),           // 203: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),         // 204: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),        // 205: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),          // 206: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),           // 207: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),         // 208: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),         // 209: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),        // 210: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),            // 211: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),           // 212: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),             // 213: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),            // 214: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),            // 215: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),           // 216: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),           // 217: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),            // 218: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),           // 219: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                      // 220: shoal.v1.Volume
+	(*VolumeListRequest)(nil),           // 221: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),          // 222: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),         // 223: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),        // 224: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),         // 225: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),        // 226: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),         // 227: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),        // 228: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),         // 229: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),        // 230: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),           // 231: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),          // 232: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),      // 233: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),               // 234: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),              // 235: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                 // 236: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                // 237: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                 // 238: shoal.v1.InitRequest
+	(*InitResponse)(nil),                // 239: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                 // 240: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                // 241: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                // 242: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),               // 243: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),               // 244: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),              // 245: shoal.v1.DoctorResponse
+	nil,                                 // 246: shoal.v1.Network.LabelsEntry
+	nil,                                 // 247: shoal.v1.Network.OptionsEntry
+	nil,                                 // 248: shoal.v1.Network.ReservedEntry
+	nil,                                 // 249: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                 // 250: shoal.v1.Blob.LabelsEntry
+	nil,                                 // 251: shoal.v1.Container.SysctlsEntry
+	nil,                                 // 252: shoal.v1.Mount.LabelsEntry
+	nil,                                 // 253: shoal.v1.Mount.DriverOptsEntry
+	nil,                                 // 254: shoal.v1.ServiceSpec.LabelsEntry
+	nil,                                 // 255: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 256: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 257: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 258: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 259: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 260: shoal.v1.Event.AttributesEntry
+	nil,                                 // 261: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 262: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 263: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 264: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 265: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 266: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 267: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 268: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 269: shoal.v1.ReportRequest.FindingsEntry
+	(*ReportRequest_Fault)(nil),         // 270: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 271: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 272: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 273: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Image)(nil),   // 274: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 275: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 276: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 277: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 278: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 279: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 280: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 281: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 282: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 283: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 284: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 285: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 286: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 287: shoal.v1.ChangesResponse.Change
+	nil,                                 // 288: shoal.v1.Image.LabelsEntry
+	nil,                                 // 289: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 290: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 291: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 292: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 293: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 294: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 295: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	244, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	245, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	246, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	246, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	247, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	248, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
 	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	247, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	249, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -20108,12 +20312,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	248, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	250, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	249, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	250, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	251, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	252, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	251, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	252, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	253, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	254, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -20133,8 +20337,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	24,  // 34: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	27,  // 35: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	23,  // 36: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	253, // 37: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	254, // 38: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	255, // 37: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	256, // 38: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 39: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	23,  // 40: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	30,  // 41: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
@@ -20142,9 +20346,9 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	31,  // 43: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
 	64,  // 44: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
 	66,  // 45: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	255, // 46: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	256, // 47: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	257, // 48: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	257, // 46: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	258, // 47: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	259, // 48: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
 	1,   // 49: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 50: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	28,  // 51: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
@@ -20153,7 +20357,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	22,  // 54: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
 	22,  // 55: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	28,  // 56: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	258, // 57: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	260, // 57: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	17,  // 58: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	22,  // 59: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
 	17,  // 60: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
@@ -20179,11 +20383,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	68,  // 80: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	70,  // 81: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	28,  // 82: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	259, // 83: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	261, // 83: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 84: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	28,  // 85: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	29,  // 86: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	260, // 87: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	262, // 87: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	29,  // 88: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	29,  // 89: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	30,  // 90: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -20195,11 +20399,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	89,  // 96: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	92,  // 97: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	29,  // 98: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	261, // 99: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	261, // 100: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	263, // 99: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	263, // 100: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 101: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 102: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	262, // 103: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	264, // 103: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 104: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	11,  // 105: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 106: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
@@ -20211,286 +20415,290 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	17,  // 112: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
 	17,  // 113: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
 	119, // 114: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	263, // 115: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	265, // 115: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
 	28,  // 116: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 117: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
 	22,  // 118: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
 	29,  // 119: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
 	30,  // 120: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	124, // 121: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	264, // 122: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	266, // 122: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	125, // 123: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	5,   // 124: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	265, // 125: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	268, // 126: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	266, // 127: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	267, // 125: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	270, // 126: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	268, // 127: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	2,   // 128: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	127, // 129: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	267, // 130: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	269, // 131: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	269, // 130: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	271, // 131: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
 	133, // 132: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
 	134, // 133: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
 	135, // 134: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	270, // 135: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	272, // 135: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
 	134, // 136: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
 	133, // 137: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	271, // 138: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	273, // 138: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
 	134, // 139: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	272, // 140: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	273, // 141: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	146, // 142: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	150, // 143: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	23,  // 144: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	274, // 145: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	150, // 146: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	28,  // 147: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	156, // 148: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 149: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	28,  // 150: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	275, // 151: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	51,  // 152: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	276, // 153: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	277, // 154: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	279, // 155: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	280, // 156: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	281, // 157: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	282, // 158: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	173, // 159: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 160: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	283, // 161: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	26,  // 162: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	284, // 163: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	194, // 164: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	199, // 165: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	199, // 166: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	194, // 167: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	285, // 168: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	286, // 169: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	218, // 170: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	287, // 171: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	288, // 172: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	218, // 173: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	289, // 174: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	29,  // 175: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 176: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 177: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	29,  // 178: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	290, // 179: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	291, // 180: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	26,  // 181: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	23,  // 182: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	278, // 183: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	173, // 184: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 185: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	38,  // 186: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	40,  // 187: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	42,  // 188: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	44,  // 189: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	46,  // 190: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	52,  // 191: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	54,  // 192: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	56,  // 193: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	58,  // 194: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	60,  // 195: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	62,  // 196: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	64,  // 197: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	66,  // 198: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	68,  // 199: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	70,  // 200: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	107, // 201: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	109, // 202: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	111, // 203: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	113, // 204: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	115, // 205: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	117, // 206: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	136, // 207: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	138, // 208: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	120, // 209: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	81,  // 210: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	83,  // 211: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	85,  // 212: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	50,  // 213: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	48,  // 214: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	32,  // 215: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	34,  // 216: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	95,  // 217: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	97,  // 218: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	99,  // 219: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	103, // 220: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 221: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	101, // 222: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	192, // 223: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	90,  // 224: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	93,  // 225: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	87,  // 226: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	105, // 227: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	122, // 228: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	126, // 229: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	129, // 230: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	131, // 231: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	140, // 232: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	71,  // 233: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	73,  // 234: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	75,  // 235: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	77,  // 236: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	36,  // 237: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	195, // 238: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	197, // 239: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	200, // 240: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	202, // 241: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	204, // 242: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	205, // 243: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	207, // 244: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	209, // 245: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	211, // 246: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	213, // 247: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	215, // 248: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	216, // 249: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	159, // 250: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	161, // 251: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	219, // 252: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	221, // 253: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	223, // 254: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	225, // 255: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	227, // 256: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	229, // 257: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	167, // 258: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	168, // 259: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	174, // 260: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	171, // 261: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	190, // 262: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	176, // 263: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	178, // 264: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	180, // 265: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	182, // 266: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	184, // 267: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	186, // 268: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	188, // 269: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	152, // 270: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	154, // 271: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	50,  // 272: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	157, // 273: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	163, // 274: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	165, // 275: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	147, // 276: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	148, // 277: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	144, // 278: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	142, // 279: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	242, // 280: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	234, // 281: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	236, // 282: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	238, // 283: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	240, // 284: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	242, // 285: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	232, // 286: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	231, // 287: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	39,  // 288: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	41,  // 289: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	43,  // 290: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	45,  // 291: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	47,  // 292: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	53,  // 293: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	55,  // 294: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	57,  // 295: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	59,  // 296: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	61,  // 297: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	63,  // 298: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	65,  // 299: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	67,  // 300: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	69,  // 301: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	80,  // 302: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	108, // 303: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	110, // 304: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	112, // 305: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	114, // 306: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	116, // 307: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	118, // 308: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	137, // 309: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	139, // 310: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	121, // 311: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	82,  // 312: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	84,  // 313: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	86,  // 314: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	51,  // 315: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	49,  // 316: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	33,  // 317: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	35,  // 318: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	96,  // 319: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	98,  // 320: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	100, // 321: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	104, // 322: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 323: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	102, // 324: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	193, // 325: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	91,  // 326: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	94,  // 327: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	88,  // 328: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	106, // 329: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	123, // 330: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	128, // 331: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	130, // 332: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	132, // 333: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	141, // 334: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	72,  // 335: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	74,  // 336: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	76,  // 337: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	78,  // 338: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	37,  // 339: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	196, // 340: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	198, // 341: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	201, // 342: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	203, // 343: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	206, // 344: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	206, // 345: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	208, // 346: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	210, // 347: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	212, // 348: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	214, // 349: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	198, // 350: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	217, // 351: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	160, // 352: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	162, // 353: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	220, // 354: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	222, // 355: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	224, // 356: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	226, // 357: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	228, // 358: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	230, // 359: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	170, // 360: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	169, // 361: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	175, // 362: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	172, // 363: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	191, // 364: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	177, // 365: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	179, // 366: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	181, // 367: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	183, // 368: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	185, // 369: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	187, // 370: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	189, // 371: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	153, // 372: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	155, // 373: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	51,  // 374: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	158, // 375: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	164, // 376: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	166, // 377: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	151, // 378: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	149, // 379: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	145, // 380: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	143, // 381: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	243, // 382: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	235, // 383: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	237, // 384: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	239, // 385: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	241, // 386: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	243, // 387: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	233, // 388: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	237, // 389: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	288, // [288:390] is the sub-list for method output_type
-	186, // [186:288] is the sub-list for method input_type
-	186, // [186:186] is the sub-list for extension type_name
-	186, // [186:186] is the sub-list for extension extendee
-	0,   // [0:186] is the sub-list for field type_name
+	274, // 140: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	275, // 141: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	276, // 142: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	148, // 143: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	152, // 144: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	23,  // 145: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	278, // 146: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	152, // 147: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	28,  // 148: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	158, // 149: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 150: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	28,  // 151: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	279, // 152: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	51,  // 153: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	280, // 154: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	281, // 155: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	283, // 156: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	284, // 157: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	285, // 158: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	286, // 159: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	175, // 160: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 161: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	287, // 162: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	26,  // 163: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	288, // 164: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	196, // 165: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	201, // 166: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	201, // 167: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	196, // 168: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	289, // 169: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	290, // 170: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	220, // 171: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	291, // 172: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	292, // 173: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	220, // 174: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	293, // 175: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	29,  // 176: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	29,  // 177: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	29,  // 178: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	29,  // 179: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	294, // 180: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	295, // 181: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	26,  // 182: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	23,  // 183: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	277, // 184: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	282, // 185: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	175, // 186: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 187: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	38,  // 188: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	40,  // 189: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	42,  // 190: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	44,  // 191: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	46,  // 192: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	52,  // 193: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	54,  // 194: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	56,  // 195: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	58,  // 196: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	60,  // 197: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	62,  // 198: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	64,  // 199: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	66,  // 200: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	68,  // 201: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	70,  // 202: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	107, // 203: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	109, // 204: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	111, // 205: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	113, // 206: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	115, // 207: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	117, // 208: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	136, // 209: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	138, // 210: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	120, // 211: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	81,  // 212: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	83,  // 213: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	85,  // 214: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	50,  // 215: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	48,  // 216: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	32,  // 217: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	34,  // 218: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	95,  // 219: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	97,  // 220: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	99,  // 221: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	103, // 222: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 223: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	101, // 224: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	194, // 225: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	90,  // 226: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	93,  // 227: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	87,  // 228: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	105, // 229: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	122, // 230: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	126, // 231: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	129, // 232: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	131, // 233: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	140, // 234: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	71,  // 235: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	73,  // 236: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	75,  // 237: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	77,  // 238: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	36,  // 239: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	197, // 240: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	199, // 241: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	202, // 242: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	204, // 243: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	206, // 244: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	207, // 245: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	209, // 246: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	211, // 247: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	213, // 248: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	215, // 249: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	217, // 250: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	218, // 251: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	161, // 252: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	163, // 253: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	221, // 254: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	223, // 255: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	225, // 256: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	227, // 257: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	229, // 258: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	231, // 259: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	169, // 260: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	170, // 261: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	176, // 262: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	173, // 263: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	192, // 264: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	178, // 265: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	180, // 266: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	182, // 267: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	184, // 268: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	186, // 269: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	188, // 270: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	190, // 271: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	154, // 272: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	156, // 273: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	50,  // 274: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	159, // 275: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	165, // 276: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	167, // 277: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	149, // 278: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	150, // 279: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	146, // 280: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	142, // 281: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	144, // 282: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	244, // 283: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	236, // 284: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	238, // 285: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	240, // 286: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	242, // 287: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	244, // 288: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	234, // 289: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	233, // 290: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	39,  // 291: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	41,  // 292: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	43,  // 293: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	45,  // 294: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	47,  // 295: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	53,  // 296: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	55,  // 297: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	57,  // 298: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	59,  // 299: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	61,  // 300: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	63,  // 301: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	65,  // 302: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	67,  // 303: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	69,  // 304: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	80,  // 305: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	108, // 306: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	110, // 307: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	112, // 308: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	114, // 309: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	116, // 310: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	118, // 311: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	137, // 312: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	139, // 313: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	121, // 314: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	82,  // 315: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	84,  // 316: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	86,  // 317: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	51,  // 318: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	49,  // 319: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	33,  // 320: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	35,  // 321: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	96,  // 322: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	98,  // 323: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	100, // 324: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	104, // 325: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 326: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	102, // 327: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	195, // 328: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	91,  // 329: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	94,  // 330: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	88,  // 331: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	106, // 332: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	123, // 333: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	128, // 334: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	130, // 335: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	132, // 336: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	141, // 337: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	72,  // 338: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	74,  // 339: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	76,  // 340: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	78,  // 341: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	37,  // 342: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	198, // 343: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	200, // 344: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	203, // 345: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	205, // 346: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	208, // 347: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	208, // 348: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	210, // 349: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	212, // 350: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	214, // 351: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	216, // 352: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	200, // 353: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	219, // 354: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	162, // 355: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	164, // 356: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	222, // 357: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	224, // 358: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	226, // 359: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	228, // 360: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	230, // 361: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	232, // 362: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	172, // 363: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	171, // 364: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	177, // 365: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	174, // 366: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	193, // 367: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	179, // 368: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	181, // 369: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	183, // 370: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	185, // 371: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	187, // 372: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	189, // 373: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	191, // 374: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	155, // 375: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	157, // 376: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	51,  // 377: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	160, // 378: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	166, // 379: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	168, // 380: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	153, // 381: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	151, // 382: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	147, // 383: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	143, // 384: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	145, // 385: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	245, // 386: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	237, // 387: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	239, // 388: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	241, // 389: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	243, // 390: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	245, // 391: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	235, // 392: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	239, // 393: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	291, // [291:394] is the sub-list for method output_type
+	188, // [188:291] is the sub-list for method input_type
+	188, // [188:188] is the sub-list for extension type_name
+	188, // [188:188] is the sub-list for extension extendee
+	0,   // [0:188] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -20516,37 +20724,37 @@ func file_shoal_v1_shoal_proto_init() {
 	}
 	file_shoal_v1_shoal_proto_msgTypes[82].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[122].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[166].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[168].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[169].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[171].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[173].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[175].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[174].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[176].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[275].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[279].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   291,
+			NumMessages:   295,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -240,6 +240,8 @@ const (
 	NodeFlowsProcedure = "/shoal.v1.Node/Flows"
 	// NodeRequestsProcedure is the fully-qualified name of the Node's Requests RPC.
 	NodeRequestsProcedure = "/shoal.v1.Node/Requests"
+	// NodeRouteStatsProcedure is the fully-qualified name of the Node's RouteStats RPC.
+	NodeRouteStatsProcedure = "/shoal.v1.Node/RouteStats"
 	// NodeExamineProcedure is the fully-qualified name of the Node's Examine RPC.
 	NodeExamineProcedure = "/shoal.v1.Node/Examine"
 	// LocalInfoProcedure is the fully-qualified name of the Local's Info RPC.
@@ -1773,6 +1775,8 @@ type NodeClient interface {
 	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
 	// Requests returns the node's counts of connections to a service in the last hour.
 	Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error)
+	// RouteStats returns the counts of the requests that the node's proxy has answered.
+	RouteStats(context.Context, *connect.Request[v1.RouteStatsRequest]) (*connect.Response[v1.RouteStatsResponse], error)
 	// Examine returns the warnings and problems that doctor finds on the node, without the checks
 	// that read the managers' lists.
 	Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error)
@@ -2041,6 +2045,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("Requests")),
 			connect.WithClientOptions(opts...),
 		),
+		routeStats: connect.NewClient[v1.RouteStatsRequest, v1.RouteStatsResponse](
+			httpClient,
+			baseURL+NodeRouteStatsProcedure,
+			connect.WithSchema(nodeMethods.ByName("RouteStats")),
+			connect.WithClientOptions(opts...),
+		),
 		examine: connect.NewClient[v1.DoctorRequest, v1.DoctorResponse](
 			httpClient,
 			baseURL+NodeExamineProcedure,
@@ -2094,6 +2104,7 @@ type nodeClient struct {
 	probe         *connect.Client[v1.ProbeRequest, v1.ProbeResponse]
 	flows         *connect.Client[v1.FlowsRequest, v1.FlowsResponse]
 	requests      *connect.Client[v1.RequestsRequest, v1.RequestsResponse]
+	routeStats    *connect.Client[v1.RouteStatsRequest, v1.RouteStatsResponse]
 	examine       *connect.Client[v1.DoctorRequest, v1.DoctorResponse]
 }
 
@@ -2307,6 +2318,11 @@ func (c *nodeClient) Requests(ctx context.Context, req *connect.Request[v1.Reque
 	return c.requests.CallUnary(ctx, req)
 }
 
+// RouteStats calls shoal.v1.Node.RouteStats.
+func (c *nodeClient) RouteStats(ctx context.Context, req *connect.Request[v1.RouteStatsRequest]) (*connect.Response[v1.RouteStatsResponse], error) {
+	return c.routeStats.CallUnary(ctx, req)
+}
+
 // Examine calls shoal.v1.Node.Examine.
 func (c *nodeClient) Examine(ctx context.Context, req *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error) {
 	return c.examine.CallUnary(ctx, req)
@@ -2385,6 +2401,8 @@ type NodeHandler interface {
 	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
 	// Requests returns the node's counts of connections to a service in the last hour.
 	Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error)
+	// RouteStats returns the counts of the requests that the node's proxy has answered.
+	RouteStats(context.Context, *connect.Request[v1.RouteStatsRequest]) (*connect.Response[v1.RouteStatsResponse], error)
 	// Examine returns the warnings and problems that doctor finds on the node, without the checks
 	// that read the managers' lists.
 	Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error)
@@ -2649,6 +2667,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("Requests")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeRouteStatsHandler := connect.NewUnaryHandler(
+		NodeRouteStatsProcedure,
+		svc.RouteStats,
+		connect.WithSchema(nodeMethods.ByName("RouteStats")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeExamineHandler := connect.NewUnaryHandler(
 		NodeExamineProcedure,
 		svc.Examine,
@@ -2741,6 +2765,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeFlowsHandler.ServeHTTP(w, r)
 		case NodeRequestsProcedure:
 			nodeRequestsHandler.ServeHTTP(w, r)
+		case NodeRouteStatsProcedure:
+			nodeRouteStatsHandler.ServeHTTP(w, r)
 		case NodeExamineProcedure:
 			nodeExamineHandler.ServeHTTP(w, r)
 		default:
@@ -2918,6 +2944,10 @@ func (UnimplementedNodeHandler) Flows(context.Context, *connect.Request[v1.Flows
 
 func (UnimplementedNodeHandler) Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Requests is not implemented"))
+}
+
+func (UnimplementedNodeHandler) RouteStats(context.Context, *connect.Request[v1.RouteStatsRequest]) (*connect.Response[v1.RouteStatsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.RouteStats is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error) {
