@@ -2,6 +2,7 @@ package spec
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ type Change uint
 // Parts of a View.
 const (
 	ChangedSelf      Change = 1 << iota // Self, Instance, Complete, Underlay or Encryption
-	ChangedPeers                        // or Agents, Entries or Labels
+	ChangedPeers                        // or Agents, Entries, Labels or Holders
 	ChangedNetworks                     // which there are, or a Version
 	ChangedServices                     // which there are, or a Version
 	ChangedEndpoints                    // but for their State; or Away
@@ -40,7 +41,7 @@ func (v *View) Changes(was *View) Change {
 		c |= ChangedSelf
 	}
 	if !slices.Equal(v.Peers, was.Peers) || !equal(v.Agents, was.Agents, func(a, b *netip.AddrPort) bool { return *a == *b }) ||
-		!slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) {
+		!slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !maps.Equal(v.Holders, was.Holders) {
 		c |= ChangedPeers
 	}
 	if !equal(v.Networks, was.Networks, func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }) {

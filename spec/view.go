@@ -169,6 +169,10 @@ type View struct {
 	// Agents are where nodes' agents listen as the managers have it: gossip may
 	// know only some of the nodes.
 	Agents []netip.AddrPort
+	// Holders has the ID of the node that holds each floating address, by the address's ID, as far as this node
+	// knows. An address that nobody holds is absent. If all nodes have an address, for a routing daemon to announce,
+	// its holder is the one that they have elected for outgoing connections.
+	Holders map[string]string
 	// Networks are those this node takes part in, by ID: because a task here is
 	// on them, or because a published port leads there (Service.Ingress).
 	Networks  []Network
