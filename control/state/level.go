@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 10
+const Level = 11
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -36,6 +36,7 @@ var Levels = []string{
 	9: "rebalancing that evens out nested preferences, also on nodes with limits",
 	10: "containers that keep what Docker's clients posted, and take ports and addresses at their start; volume plugins; " +
 		"the log drivers none, journald and syslog; settings of the cluster; reserved addresses",
+	11: "floating addresses; routes and their certificates; canaries",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
