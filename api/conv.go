@@ -266,6 +266,7 @@ func ToPorts(in []*shoalv1.Port) ([]spec.Port, error) {
 func ServiceSpec(s spec.ServiceSpec) *shoalv1.ServiceSpec {
 	out := plainServiceSpec(&s)
 	out.Networks, out.Task, out.Ports = NetworkAttachments(s.Networks), TaskSpec(s.Task), Ports(s.Ports)
+	out.Routes = Routes(s.Routes)
 	out.Update, out.Rollback, out.Balance = UpdateConfig(s.Update), UpdateConfig(s.Rollback), Balance(s.Balance)
 	return out
 }
@@ -280,6 +281,9 @@ func ToServiceSpec(s *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
 		return spec.ServiceSpec{}, err
 	}
 	if out.Task, err = ToTaskSpec(s.GetTask()); err != nil {
+		return spec.ServiceSpec{}, err
+	}
+	if out.Routes, err = ToRoutes(s.GetRoutes()); err != nil {
 		return spec.ServiceSpec{}, err
 	}
 	out.Ports, err = ToPorts(s.GetPorts())

@@ -142,6 +142,7 @@ func (a *assigner) hosts(st *state.State, d state.Delta) (out []*shoalv1.Assignm
 
 func assignment(a state.Delta) *shoalv1.AssignmentsResponse {
 	out := &shoalv1.AssignmentsResponse{Index: a.Index, Since: a.Since, Gone: a.Gone, Cluster: clusterInfo(a.Cluster)}
+	out.Proxy = api.Proxy(a.Proxy)
 	for _, t := range a.Tasks {
 		out.Tasks = append(out.Tasks, api.Task(t))
 	}

@@ -20,6 +20,8 @@ type Assignment struct {
 	// tasks on each of the Networks then.
 	Large bool                `json:"large,omitempty"`
 	Hosts map[string][]string `json:"hosts,omitempty"`
+	// Proxy has the cluster's settings for the proxy that serves routes.
+	Proxy spec.Proxy `json:"proxy,omitzero"`
 	// told identifies the last complete assignment, to which this one adds changes; nil: read
 	// from disk. Between two complete assignments, equal Versions mean equal content.
 	told *uint64

@@ -45,6 +45,11 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/CreateBlob":        users(),
 	"/shoal.v1.Control/UpdateBlob":        users(),
 	"/shoal.v1.Control/ReplaceBlob":       users(),
+	"/shoal.v1.Control/ListRoutes":        users(),
+	"/shoal.v1.Control/RenewRoute":        users(),
+	"/shoal.v1.Control/ShowProxy":         users(),
+	"/shoal.v1.Control/UpdateProxy":       users(),
+	"/shoal.v1.Control/ShowRouteCA":       users(),
 	"/shoal.v1.Control/CheckChanges":      users(),
 	"/shoal.v1.Control/ListBlobs":         users(),
 	"/shoal.v1.Control/RemoveBlob":        users(),
@@ -84,6 +89,10 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/ChangeOwnTask":    own(),
 	"/shoal.v1.Control/OfferAddress":     own(),
 	LeaderPath:                           {Who: Nodes, Body: 1},
+
+	// The leader also checks that the caller runs the proxy.
+	"/shoal.v1.Control/ProxyCertificates": own(),
+	"/shoal.v1.Control/ProxyChallenges":   own(),
 
 	"/shoal.v1.Node/Exec":         {Who: Users},
 	"/shoal.v1.Node/Copy":         {Who: Users},

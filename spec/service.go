@@ -189,6 +189,8 @@ type ServiceSpec struct {
 	RestartDelay time.Duration       `json:"restart_delay,omitempty"` // first delay; doubles to 30 s; 0: 100 ms
 	RestartMax   int                 `json:"restart_max,omitempty"`   // attempts per slot; 0: no limit
 	Ports        []Port              `json:"ports,omitempty"`
+	// Routes send HTTP requests to the service by host and path. Changing them replaces no task.
+	Routes []Route `json:"routes,omitempty" level:"11"`
 	// ListenTimeout is how long a replica that takes the place of one that listens
 	// may take to listen; 0: DefaultListenTimeout; NoListenTimeout: it need not.
 	ListenTimeout time.Duration `json:"listen_timeout,omitempty" level:"2"`
@@ -307,6 +309,7 @@ func (s ServiceSpec) Clone() ServiceSpec {
 	s.Spread, s.Platforms = slices.Clone(s.Spread), slices.Clone(s.Platforms)
 	s.Labels, s.Constraints, s.Task = maps.Clone(s.Labels), slices.Clone(s.Constraints), s.Task.Clone()
 	s.Networks, s.Ports = cloneAttachments(s.Networks), slices.Clone(s.Ports)
+	s.Routes = slices.Clone(s.Routes)
 	s.Update, s.Rollback = s.Update.clone(), s.Rollback.clone()
 	s.AllowFrom, s.AllowTo = slices.Clone(s.AllowFrom), slices.Clone(s.AllowTo)
 	s.Balance.Prefer, s.Attach = slices.Clone(s.Balance.Prefer), slices.Clone(s.Attach)
@@ -371,7 +374,7 @@ func (s ServiceSpec) Validate() error {
 	if err := s.validateTemplates(); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
-	if err := ValidatePorts(s.Ports); err != nil {
+	if err := cmp.Or(ValidatePorts(s.Ports), s.validateRoutes()); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	if err := cmp.Or(s.Update.validate("update"), s.Rollback.validate("rollback")); err != nil {

@@ -27,6 +27,7 @@ var ownKeys = []ownKey{
 		out.AllowTo, err = in.file.allows(in.stack, in.ServiceConfig, allowToKey)
 		return err
 	}},
+	{key: routesKey, set: setRoutes},
 	{key: shoalPath, set: setShoalOptions},
 }
 

@@ -20,8 +20,9 @@ type Assignment struct {
 	Networks []spec.Network // of the tasks that are not released, and those that published ports lead to, by ID
 	Services []spec.Service // on Networks, by ID
 	Nodes    []spec.Node    // all, by ID
-	Trust    *Trust         // nil: none
-	Level    int            // the cluster's
+	Proxy    spec.Proxy
+	Trust    *Trust // nil: none
+	Level    int    // the cluster's
 }
 
 // RoleOf is a node's role by its ID; "" of one that is not in the cluster.
@@ -80,6 +81,7 @@ func (s *State) assignment(nodeID string, since, nodesSince uint64, had map[stri
 		return Delta{}, &NotFoundError{"node", nodeID}
 	}
 	a := Delta{Assignment: Assignment{Index: s.AssignmentIndex(nodeID), Cluster: *s.cluster, Trust: s.trust.clone(), Level: s.level}, Since: since}
+	a.Proxy = s.proxy.Proxy
 	for _, id := range slices.Sorted(maps.Keys(n.tasks)) {
 		if t := n.tasks[id]; since == 0 || max(t.Version, t.heard) > since {
 			a.Tasks = append(a.Tasks, t.Task)

@@ -168,6 +168,9 @@ func (s *State) replaceBlob(c *ReplaceBlob) Result {
 	b.Superseded, b.Created, b.Version = false, is.Created, s.index
 	s.blobs[old.ID] = &old
 	s.blobs[b.ID] = &b
+	for _, name := range s.hostsOfBlob(&b) {
+		s.hostChanged(name)
+	}
 	s.event(string(b.Kind), "update", b.ID, b.Name)
 	return Result{Blob: &b}
 }
@@ -240,6 +243,10 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 	b, err := s.blob(c.Kind, c.Ref)
 	if err != nil {
 		return Result{Err: err}
+	}
+	if hosts := s.hostsOfBlob(b); len(hosts) > 0 {
+		return Result{Err: failf(ErrInUse, "secret %s is in use as the certificate of %s: change the routes first",
+			b.Name, list("host", hosts))}
 	}
 	goes := func(o *spec.Blob) bool {
 		return o == b || o != nil && !b.Superseded && o.Kind == b.Kind && o.Name == b.Name

@@ -63,6 +63,9 @@ type Command struct {
 
 	SetEncryption *SetEncryption `json:"set_encryption,omitempty" level:"6"`
 
+	UpdateProxy        *UpdateProxy        `json:"update_proxy,omitempty" level:"11"`
+	ChangeCertificates *ChangeCertificates `json:"change_certificates,omitempty" level:"11"`
+
 	ReportVolumes *ReportVolumes `json:"report_volumes,omitempty" level:"8"`
 	MoveVolume    *MoveVolume    `json:"move_volume,omitempty" level:"8"`
 

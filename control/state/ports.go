@@ -12,8 +12,8 @@ import (
 // ports returns the ports of sp with numbers, and the network they lead to.
 // Numbers that old got for the same port stay.
 func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, ingress string, err error) {
-	if len(sp.Ports) == 0 {
-		return nil, "", nil
+	if ingress, err = s.routeNetwork(old.ID, sp); err != nil || len(sp.Ports) == 0 {
+		return nil, ingress, err
 	}
 	mesh := slices.ContainsFunc(sp.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost })
 	wayOut := false
@@ -84,6 +84,9 @@ func (s *State) keptPort(old spec.Service, p spec.Port, taken []spec.Port) uint1
 func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
 	if slices.ContainsFunc(own, p.Clashes) {
 		return "published by itself"
+	}
+	if owner := s.routeOwner(p, self); owner != "" {
+		return owner
 	}
 	// A node that comes later with such a port is no reason to refuse every
 	// change of a service that has it: that node says that the port is held.
@@ -240,7 +243,7 @@ func HostPorts(v spec.Service) []spec.Port {
 
 // setPorts gives a service its ports, and notes what every node must hear of.
 func (s *State) setPorts(v *service, ports []spec.Port, ingress string) {
-	if len(v.Ports) > 0 || len(ports) > 0 {
+	if len(v.Ports) > 0 || len(ports) > 0 || ingress != v.Ingress {
 		s.changed = s.index
 	}
 	s.countPublished(v.Ingress, -1)

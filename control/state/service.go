@@ -65,6 +65,7 @@ func (s *State) createService(c *CreateService) Result {
 	s.touch(sp.Networks)
 	s.bindService(v)
 	s.event("service", "create", v.ID, sp.Name)
+	s.reroute(v, nil, sp.Routes)
 	out := v.Service
 	return Result{Service: &out}
 }
@@ -265,6 +266,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	v.failsOver = v.failsOver && sp.OnMissingVolume == ""
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
+	s.reroute(v, old.Routes, sp.Routes)
 	s.bindService(v)
 	if s.rules >= levelDeploy {
 		s.retell(v)
@@ -315,6 +317,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	s.removed[v.ID] = v
 	s.dropOrphans()
 	s.setPorts(v, nil, "")
+	s.reroute(v, v.Spec.Routes, nil)
 	s.bindService(v)
 	s.event("service", "remove", v.ID, v.Spec.Name)
 	s.touch(v.Spec.Networks)

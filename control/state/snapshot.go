@@ -39,6 +39,9 @@ type snapshot struct {
 	Volumes    []volumeSnapshot  `json:"volumes,omitempty" level:"8"`
 	Moves      []spec.VolumeMove `json:"volume_moves,omitempty" level:"8"`
 	Settings   Settings          `json:"settings,omitzero" level:"10"`
+
+	Proxy        ProxySettings        `json:"proxy,omitzero" level:"11"`
+	Certificates certificatesSnapshot `json:"certificates,omitzero" level:"11"`
 }
 
 type networkSnapshot struct {
@@ -77,6 +80,7 @@ func (s *State) Snapshot() ([]byte, error) {
 func (s *State) SnapshotParts() ([][]byte, error) {
 	out := snapshot{Version: snapshotVersion, Index: s.index, Cluster: s.cluster, Default: s.defaultNet, LastSubnet: s.lastSubnet,
 		LastVNI: s.lastVNI, LastNumber: s.lastNumber, Seq: s.seq, Trust: s.trust, Level: s.level, Settings: s.settings}
+	out.Proxy, out.Certificates = s.proxy, s.certificates.snapshot()
 	for _, id := range slices.Sorted(maps.Keys(s.networks)) {
 		n := s.networks[id]
 		ns := networkSnapshot{Network: n.Network}
@@ -174,6 +178,7 @@ func restore(b []byte) (*State, error) {
 		return nil, err
 	}
 	s.trust, s.settings = in.Trust, in.Settings
+	s.proxy, s.certificates, s.routing.from = in.Proxy, in.Certificates.restore(), s.index
 	for _, ns := range in.Networks {
 		n := ns.Network
 		if err := n.Validate(); err != nil {
@@ -242,6 +247,10 @@ func restore(b []byte) (*State, error) {
 				}
 				s.countPublished(v.Ingress, 1)
 			}
+			if err := s.routing.conflict(v.Spec.Routes); err != nil {
+				return nil, err
+			}
+			s.routing.add(v, v.Spec.Routes)
 			s.nameService(v)
 		}
 	}

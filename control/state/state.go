@@ -27,6 +27,10 @@ type State struct {
 	blobs      map[string]*spec.Blob // secrets and configs
 	volumes    ledger
 
+	proxy        ProxySettings
+	certificates certificates
+	routing      routing // an index; not part of a snapshot
+
 	// Next-fit cursors.
 	lastSubnet netip.Prefix
 	lastVNI    uint32
@@ -133,6 +137,7 @@ type Result struct {
 // New returns the state before init.
 func New() *State {
 	return &State{
+		routing: newRouting(), certificates: certificatesSnapshot{}.restore(),
 		rules:    Level,
 		networks: map[string]*network{}, services: map[string]*service{}, tasks: map[string]*task{}, nodes: map[string]*node{}, blobs: map[string]*spec.Blob{},
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
@@ -544,6 +549,10 @@ func (s *State) dispatch(c Command) Result {
 		return s.removeBlob(c.RemoveBlob)
 	case c.SetGossipKeys != nil:
 		return s.setGossipKeys(c.SetGossipKeys)
+	case c.UpdateProxy != nil:
+		return s.updateProxy(c.UpdateProxy)
+	case c.ChangeCertificates != nil:
+		return s.changeCertificates(c.ChangeCertificates)
 	case c.SetEncryption != nil:
 		return s.setEncryption(c.SetEncryption)
 	case c.ReportVolumes != nil:

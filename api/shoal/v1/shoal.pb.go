@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
 }
 
 type Network struct {
@@ -1822,6 +1822,7 @@ type ServiceSpec struct {
 	RestartDelayMs   int64                  `protobuf:"varint,8,opt,name=restart_delay_ms,json=restartDelayMs,proto3" json:"restart_delay_ms,omitempty"`
 	RestartMax       int32                  `protobuf:"varint,9,opt,name=restart_max,json=restartMax,proto3" json:"restart_max,omitempty"`
 	Ports            []*Port                `protobuf:"bytes,10,rep,name=ports,proto3" json:"ports,omitempty"`
+	Routes           []*Route               `protobuf:"bytes,85,rep,name=routes,proto3" json:"routes,omitempty"`
 	ListenTimeoutMs  int64                  `protobuf:"varint,11,opt,name=listen_timeout_ms,json=listenTimeoutMs,proto3" json:"listen_timeout_ms,omitempty"` // for a replica that takes the place of one that listens; 0: 2 minutes
 	Update           *UpdateConfig          `protobuf:"bytes,12,opt,name=update,proto3" json:"update,omitempty"`                                             // absent: the defaults
 	Rollback         *UpdateConfig          `protobuf:"bytes,13,opt,name=rollback,proto3" json:"rollback,omitempty"`
@@ -1939,6 +1940,13 @@ func (x *ServiceSpec) GetRestartMax() int32 {
 func (x *ServiceSpec) GetPorts() []*Port {
 	if x != nil {
 		return x.Ports
+	}
+	return nil
+}
+
+func (x *ServiceSpec) GetRoutes() []*Route {
+	if x != nil {
+		return x.Routes
 	}
 	return nil
 }
@@ -2062,6 +2070,1088 @@ func (x *ServiceSpec) GetOnMissingVolume() string {
 	return ""
 }
 
+// Route sends the HTTP requests for a host and a path to a port of a service (spec.Route).
+type Route struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`     // may begin with "*."; the managers store it in lower case and punycode
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`     // a prefix of whole segments; empty: all
+	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`    // in the task
+	Http          bool                   `protobuf:"varint,4,opt,name=http,proto3" json:"http,omitempty"`    // served without TLS
+	Secret        string                 `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"` // name of the secret with the host's certificate and key
+	Issuer        string                 `protobuf:"bytes,6,opt,name=issuer,proto3" json:"issuer,omitempty"` // cluster: the cluster's CA; empty: the issuer of the cluster's settings
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Route) Reset() {
+	*x = Route{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Route) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Route) ProtoMessage() {}
+
+func (x *Route) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Route.ProtoReflect.Descriptor instead.
+func (*Route) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Route) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Route) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Route) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *Route) GetHttp() bool {
+	if x != nil {
+		return x.Http
+	}
+	return false
+}
+
+func (x *Route) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *Route) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+// Proxy has the cluster's settings for the proxy that serves routes (spec.Proxy).
+type Proxy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Constraints   []string               `protobuf:"bytes,1,rep,name=constraints,proto3" json:"constraints,omitempty"` // none: it runs on all nodes
+	AccessLog     bool                   `protobuf:"varint,2,opt,name=access_log,json=accessLog,proto3" json:"access_log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Proxy) Reset() {
+	*x = Proxy{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Proxy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Proxy) ProtoMessage() {}
+
+func (x *Proxy) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
+func (*Proxy) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Proxy) GetConstraints() []string {
+	if x != nil {
+		return x.Constraints
+	}
+	return nil
+}
+
+func (x *Proxy) GetAccessLog() bool {
+	if x != nil {
+		return x.AccessLog
+	}
+	return false
+}
+
+// Issuer says where the managers get the certificates of routes (spec.Issuer).
+type Issuer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"` // URL of an ACME directory, or cluster; empty: the default
+	Email         string                 `protobuf:"bytes,2,opt,name=email,proto3" json:"email,omitempty"`
+	Roots         string                 `protobuf:"bytes,3,opt,name=roots,proto3" json:"roots,omitempty"` // PEM certificates by which the directory's server is trusted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Issuer) Reset() {
+	*x = Issuer{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Issuer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Issuer) ProtoMessage() {}
+
+func (x *Issuer) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
+func (*Issuer) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Issuer) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *Issuer) GetEmail() string {
+	if x != nil {
+		return x.Email
+	}
+	return ""
+}
+
+func (x *Issuer) GetRoots() string {
+	if x != nil {
+		return x.Roots
+	}
+	return ""
+}
+
+// RouteInfo is a route with its service and its certificate.
+type RouteInfo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Route         *Route                 `protobuf:"bytes,1,opt,name=route,proto3" json:"route,omitempty"`
+	ServiceId     string                 `protobuf:"bytes,2,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	Service       string                 `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`         // name
+	Certificate   *CertificateInfo       `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"` // absent: the route has no TLS
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteInfo) Reset() {
+	*x = RouteInfo{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteInfo) ProtoMessage() {}
+
+func (x *RouteInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteInfo.ProtoReflect.Descriptor instead.
+func (*RouteInfo) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RouteInfo) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
+func (x *RouteInfo) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
+}
+
+func (x *RouteInfo) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RouteInfo) GetCertificate() *CertificateInfo {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
+// CertificateInfo describes the certificate of a host. It never has the key.
+type CertificateInfo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`   // pending, valid, expiring, expired, failed
+	Issuer        string                 `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"` // where the next one comes from: an ACME directory, or cluster; empty: a secret
+	Secret        string                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	IssuedBy      string                 `protobuf:"bytes,4,opt,name=issued_by,json=issuedBy,proto3" json:"issued_by,omitempty"` // the name of the CA in the certificate; empty, like the next three: there is none
+	Serial        string                 `protobuf:"bytes,5,opt,name=serial,proto3" json:"serial,omitempty"`                     // hexadecimal
+	NotBeforeMs   int64                  `protobuf:"varint,6,opt,name=not_before_ms,json=notBeforeMs,proto3" json:"not_before_ms,omitempty"`
+	NotAfterMs    int64                  `protobuf:"varint,7,opt,name=not_after_ms,json=notAfterMs,proto3" json:"not_after_ms,omitempty"`
+	NextOrderMs   int64                  `protobuf:"varint,8,opt,name=next_order_ms,json=nextOrderMs,proto3" json:"next_order_ms,omitempty"` // 0: none is planned
+	Message       string                 `protobuf:"bytes,9,opt,name=message,proto3" json:"message,omitempty"`                               // what is wrong or missing, and what to do
+	Failures      int32                  `protobuf:"varint,10,opt,name=failures,proto3" json:"failures,omitempty"`                           // orders that have failed since the last one succeeded
+	Ordering      bool                   `protobuf:"varint,11,opt,name=ordering,proto3" json:"ordering,omitempty"`                           // a new one is due, and no order of it has failed
+	Behind        []string               `protobuf:"bytes,12,rep,name=behind,proto3" json:"behind,omitempty"`                                // names of the proxy's ready nodes that don't have the newest certificates yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertificateInfo) Reset() {
+	*x = CertificateInfo{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertificateInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertificateInfo) ProtoMessage() {}
+
+func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertificateInfo.ProtoReflect.Descriptor instead.
+func (*CertificateInfo) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *CertificateInfo) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *CertificateInfo) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *CertificateInfo) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *CertificateInfo) GetIssuedBy() string {
+	if x != nil {
+		return x.IssuedBy
+	}
+	return ""
+}
+
+func (x *CertificateInfo) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
+}
+
+func (x *CertificateInfo) GetNotBeforeMs() int64 {
+	if x != nil {
+		return x.NotBeforeMs
+	}
+	return 0
+}
+
+func (x *CertificateInfo) GetNotAfterMs() int64 {
+	if x != nil {
+		return x.NotAfterMs
+	}
+	return 0
+}
+
+func (x *CertificateInfo) GetNextOrderMs() int64 {
+	if x != nil {
+		return x.NextOrderMs
+	}
+	return 0
+}
+
+func (x *CertificateInfo) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *CertificateInfo) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *CertificateInfo) GetOrdering() bool {
+	if x != nil {
+		return x.Ordering
+	}
+	return false
+}
+
+func (x *CertificateInfo) GetBehind() []string {
+	if x != nil {
+		return x.Behind
+	}
+	return nil
+}
+
+type ListRoutesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`       // empty: any
+	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // ID or name; empty: any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRoutesRequest) Reset() {
+	*x = ListRoutesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRoutesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRoutesRequest) ProtoMessage() {}
+
+func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRoutesRequest.ProtoReflect.Descriptor instead.
+func (*ListRoutesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ListRoutesRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *ListRoutesRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+type ListRoutesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Routes        []*RouteInfo           `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"` // by host, then path
+	Nodes         []string               `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`   // names of the proxy's ready nodes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRoutesResponse) Reset() {
+	*x = ListRoutesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRoutesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRoutesResponse) ProtoMessage() {}
+
+func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRoutesResponse.ProtoReflect.Descriptor instead.
+func (*ListRoutesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ListRoutesResponse) GetRoutes() []*RouteInfo {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *ListRoutesResponse) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+type RenewRouteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewRouteRequest) Reset() {
+	*x = RenewRouteRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewRouteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewRouteRequest) ProtoMessage() {}
+
+func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewRouteRequest.ProtoReflect.Descriptor instead.
+func (*RenewRouteRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RenewRouteRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+type RenewRouteResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewRouteResponse) Reset() {
+	*x = RenewRouteResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewRouteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewRouteResponse) ProtoMessage() {}
+
+func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewRouteResponse.ProtoReflect.Descriptor instead.
+func (*RenewRouteResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
+}
+
+type ShowProxyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShowProxyRequest) Reset() {
+	*x = ShowProxyRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShowProxyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShowProxyRequest) ProtoMessage() {}
+
+func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShowProxyRequest.ProtoReflect.Descriptor instead.
+func (*ShowProxyRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
+}
+
+type ShowProxyResponse struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Proxy            *Proxy                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	Issuer           *Issuer                `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	DefaultDirectory string                 `protobuf:"bytes,3,opt,name=default_directory,json=defaultDirectory,proto3" json:"default_directory,omitempty"` // what an empty directory stands for
+	Nodes            []string               `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`                                               // names of the proxy's ready nodes
+	Version          uint64                 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ShowProxyResponse) Reset() {
+	*x = ShowProxyResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShowProxyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShowProxyResponse) ProtoMessage() {}
+
+func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShowProxyResponse.ProtoReflect.Descriptor instead.
+func (*ShowProxyResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ShowProxyResponse) GetProxy() *Proxy {
+	if x != nil {
+		return x.Proxy
+	}
+	return nil
+}
+
+func (x *ShowProxyResponse) GetIssuer() *Issuer {
+	if x != nil {
+		return x.Issuer
+	}
+	return nil
+}
+
+func (x *ShowProxyResponse) GetDefaultDirectory() string {
+	if x != nil {
+		return x.DefaultDirectory
+	}
+	return ""
+}
+
+func (x *ShowProxyResponse) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ShowProxyResponse) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type UpdateProxyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Proxy         *Proxy                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	Issuer        *Issuer                `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // refuse if the settings have another; 0: any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateProxyRequest) Reset() {
+	*x = UpdateProxyRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateProxyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateProxyRequest) ProtoMessage() {}
+
+func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateProxyRequest.ProtoReflect.Descriptor instead.
+func (*UpdateProxyRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *UpdateProxyRequest) GetProxy() *Proxy {
+	if x != nil {
+		return x.Proxy
+	}
+	return nil
+}
+
+func (x *UpdateProxyRequest) GetIssuer() *Issuer {
+	if x != nil {
+		return x.Issuer
+	}
+	return nil
+}
+
+func (x *UpdateProxyRequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type UpdateProxyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateProxyResponse) Reset() {
+	*x = UpdateProxyResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateProxyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateProxyResponse) ProtoMessage() {}
+
+func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateProxyResponse.ProtoReflect.Descriptor instead.
+func (*UpdateProxyResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
+}
+
+type ShowRouteCARequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShowRouteCARequest) Reset() {
+	*x = ShowRouteCARequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShowRouteCARequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShowRouteCARequest) ProtoMessage() {}
+
+func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShowRouteCARequest.ProtoReflect.Descriptor instead.
+func (*ShowRouteCARequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+}
+
+type ShowRouteCAResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Certificate   string                 `protobuf:"bytes,1,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShowRouteCAResponse) Reset() {
+	*x = ShowRouteCAResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShowRouteCAResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShowRouteCAResponse) ProtoMessage() {}
+
+func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShowRouteCAResponse.ProtoReflect.Descriptor instead.
+func (*ShowRouteCAResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ShowRouteCAResponse) GetCertificate() string {
+	if x != nil {
+		return x.Certificate
+	}
+	return ""
+}
+
+// ProxyCertificatesRequest waits some seconds for a change.
+type ProxyCertificatesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`        // ID, the caller's own
+	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`     // index of the answer that the node has; 0: none
+	Serving       bool                   `protobuf:"varint,3,opt,name=serving,proto3" json:"serving,omitempty"` // its proxy accepts connections
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxyCertificatesRequest) Reset() {
+	*x = ProxyCertificatesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxyCertificatesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxyCertificatesRequest) ProtoMessage() {}
+
+func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxyCertificatesRequest.ProtoReflect.Descriptor instead.
+func (*ProxyCertificatesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ProxyCertificatesRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ProxyCertificatesRequest) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *ProxyCertificatesRequest) GetServing() bool {
+	if x != nil {
+		return x.Serving
+	}
+	return false
+}
+
+type ProxyCertificatesResponse struct {
+	state         protoimpl.MessageState            `protogen:"open.v1"`
+	Index         uint64                            `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	All           bool                              `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"` // hosts that aren't listed have no certificate
+	Hosts         []*ProxyCertificatesResponse_Host `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxyCertificatesResponse) Reset() {
+	*x = ProxyCertificatesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxyCertificatesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxyCertificatesResponse) ProtoMessage() {}
+
+func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxyCertificatesResponse.ProtoReflect.Descriptor instead.
+func (*ProxyCertificatesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ProxyCertificatesResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ProxyCertificatesResponse) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *ProxyCertificatesResponse) GetHosts() []*ProxyCertificatesResponse_Host {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+type ProxyChallengesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxyChallengesRequest) Reset() {
+	*x = ProxyChallengesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxyChallengesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxyChallengesRequest) ProtoMessage() {}
+
+func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxyChallengesRequest.ProtoReflect.Descriptor instead.
+func (*ProxyChallengesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ProxyChallengesRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+type ProxyChallengesResponse struct {
+	state         protoimpl.MessageState               `protogen:"open.v1"`
+	Challenges    []*ProxyChallengesResponse_Challenge `protobuf:"bytes,1,rep,name=challenges,proto3" json:"challenges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxyChallengesResponse) Reset() {
+	*x = ProxyChallengesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxyChallengesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxyChallengesResponse) ProtoMessage() {}
+
+func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxyChallengesResponse.ProtoReflect.Descriptor instead.
+func (*ProxyChallengesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ProxyChallengesResponse) GetChallenges() []*ProxyChallengesResponse_Challenge {
+	if x != nil {
+		return x.Challenges
+	}
+	return nil
+}
+
 // Balance tells how connections are balanced over a service's replicas (spec.Balance).
 type Balance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2075,7 +3165,7 @@ type Balance struct {
 
 func (x *Balance) Reset() {
 	*x = Balance{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +3177,7 @@ func (x *Balance) String() string {
 func (*Balance) ProtoMessage() {}
 
 func (x *Balance) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +3190,7 @@ func (x *Balance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balance.ProtoReflect.Descriptor instead.
 func (*Balance) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{17}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Balance) GetMode() string {
@@ -2147,7 +3237,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +3249,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +3262,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{18}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpdateConfig) GetParallelism() int32 {
@@ -2237,7 +3327,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +3339,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +3352,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{19}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateStatus) GetState() string {
@@ -2310,7 +3400,7 @@ type VIPs struct {
 
 func (x *VIPs) Reset() {
 	*x = VIPs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +3412,7 @@ func (x *VIPs) String() string {
 func (*VIPs) ProtoMessage() {}
 
 func (x *VIPs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +3425,7 @@ func (x *VIPs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VIPs.ProtoReflect.Descriptor instead.
 func (*VIPs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{20}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *VIPs) GetNetwork() string {
@@ -2378,7 +3468,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +3480,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +3493,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Service) GetId() string {
@@ -2547,7 +3637,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +3649,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +3662,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Finding) GetKind() string {
@@ -2629,7 +3719,7 @@ type NodeFault struct {
 
 func (x *NodeFault) Reset() {
 	*x = NodeFault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +3731,7 @@ func (x *NodeFault) String() string {
 func (*NodeFault) ProtoMessage() {}
 
 func (x *NodeFault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +3744,7 @@ func (x *NodeFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFault.ProtoReflect.Descriptor instead.
 func (*NodeFault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeFault) GetNode() string {
@@ -2689,7 +3779,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +3791,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +3804,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Attachment) GetNetwork() string {
@@ -2806,7 +3896,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +3908,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +3921,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TaskStatus) GetState() string {
@@ -2922,7 +4012,7 @@ type Stopping struct {
 
 func (x *Stopping) Reset() {
 	*x = Stopping{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +4024,7 @@ func (x *Stopping) String() string {
 func (*Stopping) ProtoMessage() {}
 
 func (x *Stopping) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +4037,7 @@ func (x *Stopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stopping.ProtoReflect.Descriptor instead.
 func (*Stopping) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Stopping) GetSignal() string {
@@ -2995,7 +4085,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +4097,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +4110,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Task) GetId() string {
@@ -3227,7 +4317,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +4329,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +4342,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -3514,7 +4604,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +4616,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +4629,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Cluster) GetId() string {
@@ -3592,7 +4682,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3604,7 +4694,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3617,7 +4707,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -3670,7 +4760,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +4772,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +4785,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
 }
 
 type ShowClusterResponse struct {
@@ -3708,7 +4798,7 @@ type ShowClusterResponse struct {
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +4810,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +4823,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -3760,7 +4850,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +4862,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +4875,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -3810,7 +4900,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +4912,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +4925,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -3853,7 +4943,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3865,7 +4955,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3878,7 +4968,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -3937,7 +5027,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +5039,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +5052,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 type CreateNetworkRequest struct {
@@ -3988,7 +5078,7 @@ type CreateNetworkRequest struct {
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +5090,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +5103,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -4130,7 +5220,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4142,7 +5232,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4155,7 +5245,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -4174,7 +5264,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +5276,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +5289,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -4218,7 +5308,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +5320,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +5333,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -4262,7 +5352,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4274,7 +5364,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4287,7 +5377,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -4305,7 +5395,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4317,7 +5407,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4330,7 +5420,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -4349,7 +5439,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +5451,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +5464,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -4436,7 +5526,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +5538,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +5551,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -4488,7 +5578,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +5590,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +5603,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -4540,7 +5630,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4552,7 +5642,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4565,7 +5655,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -4592,7 +5682,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4604,7 +5694,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4617,7 +5707,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -4645,7 +5735,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4657,7 +5747,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4670,7 +5760,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -4697,7 +5787,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +5799,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +5812,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -4754,7 +5844,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +5856,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +5869,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -4843,7 +5933,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +5945,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +5958,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -4894,7 +5984,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +5996,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +6009,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -4945,7 +6035,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4957,7 +6047,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4970,7 +6060,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -5024,7 +6114,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +6126,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +6139,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -5068,7 +6158,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +6170,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +6183,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -5112,7 +6202,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +6214,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +6227,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -5156,7 +6246,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5168,7 +6258,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5181,7 +6271,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -5199,7 +6289,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5211,7 +6301,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5224,7 +6314,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 type CreateTaskRequest struct {
@@ -5243,7 +6333,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +6345,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +6358,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -5336,7 +6426,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +6438,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +6451,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -5383,7 +6473,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5395,7 +6485,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5408,7 +6498,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -5448,7 +6538,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5460,7 +6550,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5473,7 +6563,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -5494,7 +6584,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +6596,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5519,7 +6609,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -5551,7 +6641,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5563,7 +6653,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5576,7 +6666,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 type StartTaskRequest struct {
@@ -5592,7 +6682,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5604,7 +6694,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5617,7 +6707,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -5664,7 +6754,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5676,7 +6766,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5689,7 +6779,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -5709,7 +6799,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5721,7 +6811,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5734,7 +6824,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -5760,7 +6850,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5772,7 +6862,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5785,7 +6875,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -5809,7 +6899,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5821,7 +6911,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5834,7 +6924,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -5890,7 +6980,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5902,7 +6992,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5915,7 +7005,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -5949,7 +7039,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5961,7 +7051,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5974,7 +7064,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -6003,7 +7093,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6015,7 +7105,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6028,7 +7118,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -6068,7 +7158,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6080,7 +7170,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6093,7 +7183,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -6122,7 +7212,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6134,7 +7224,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6147,7 +7237,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -6268,7 +7358,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6280,7 +7370,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6293,7 +7383,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -6321,7 +7411,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6333,7 +7423,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6346,7 +7436,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -6379,7 +7469,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6391,7 +7481,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6404,7 +7494,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -6429,7 +7519,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6441,7 +7531,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6454,7 +7544,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Attached) GetId() string {
@@ -6508,7 +7598,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6520,7 +7610,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6533,7 +7623,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -6552,7 +7642,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6564,7 +7654,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6577,7 +7667,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -6596,7 +7686,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +7698,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +7711,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -6645,7 +7735,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +7747,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +7760,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -6724,7 +7814,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6736,7 +7826,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6749,7 +7839,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -6769,7 +7859,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6781,7 +7871,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6794,7 +7884,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -6819,7 +7909,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6831,7 +7921,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6844,7 +7934,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 type JoinNodeRequest struct {
@@ -6859,7 +7949,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6871,7 +7961,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6884,7 +7974,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -6929,7 +8019,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6941,7 +8031,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6954,7 +8044,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -7010,7 +8100,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +8112,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +8125,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -7063,7 +8153,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7075,7 +8165,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +8178,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -7108,7 +8198,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7120,7 +8210,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,7 +8223,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -7161,7 +8251,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7173,7 +8263,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7186,7 +8276,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Lock) GetKey() string {
@@ -7213,7 +8303,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7225,7 +8315,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7238,7 +8328,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -7256,7 +8346,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7268,7 +8358,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7281,7 +8371,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 type ShowTokenRequest struct {
@@ -7293,7 +8383,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7305,7 +8395,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7318,7 +8408,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -7339,7 +8429,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7351,7 +8441,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7364,7 +8454,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -7397,7 +8487,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7409,7 +8499,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7422,7 +8512,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -7441,7 +8531,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7453,7 +8543,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7466,7 +8556,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -7484,7 +8574,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7496,7 +8586,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7509,7 +8599,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 type ShowCAResponse struct {
@@ -7525,7 +8615,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7537,7 +8627,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7550,7 +8640,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -7597,7 +8687,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7609,7 +8699,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7622,7 +8712,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -7641,7 +8731,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7653,7 +8743,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7666,7 +8756,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -7684,7 +8774,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7696,7 +8786,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7709,7 +8799,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 type RotateCAResponse struct {
@@ -7721,7 +8811,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +8823,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +8836,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -7765,7 +8855,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7777,7 +8867,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7790,7 +8880,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -7811,7 +8901,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7823,7 +8913,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7836,7 +8926,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -7869,7 +8959,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7881,7 +8971,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7894,7 +8984,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -7913,7 +9003,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7925,7 +9015,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7938,7 +9028,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -7960,7 +9050,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7972,7 +9062,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7985,7 +9075,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -8025,7 +9115,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8037,7 +9127,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8050,7 +9140,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -8073,7 +9163,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8085,7 +9175,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8098,7 +9188,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -8124,7 +9214,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8136,7 +9226,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8149,7 +9239,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -8169,7 +9259,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8181,7 +9271,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8194,7 +9284,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -8220,7 +9310,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8232,7 +9322,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8245,7 +9335,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -8265,7 +9355,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8277,7 +9367,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8290,7 +9380,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -8315,7 +9405,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8327,7 +9417,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8340,7 +9430,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 type TaskBlobsRequest struct {
@@ -8353,7 +9443,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8365,7 +9455,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8378,7 +9468,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -8404,7 +9494,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8416,7 +9506,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8429,7 +9519,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -8454,7 +9544,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8466,7 +9556,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8479,7 +9569,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -8535,7 +9625,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8547,7 +9637,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8560,7 +9650,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -8579,7 +9669,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8591,7 +9681,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8604,7 +9694,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -8626,7 +9716,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8638,7 +9728,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8651,7 +9741,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -8688,6 +9778,7 @@ type AssignmentsResponse struct {
 	Services  []*Service             `protobuf:"bytes,5,rep,name=services,proto3" json:"services,omitempty"` // on those networks
 	Nodes     []*NodeInfo            `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"`       // all
 	Cluster   *Cluster               `protobuf:"bytes,7,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Proxy     *Proxy                 `protobuf:"bytes,85,opt,name=proxy,proto3" json:"proxy,omitempty"` // absent: the defaults
 	Trust     *Trust                 `protobuf:"bytes,8,opt,name=trust,proto3" json:"trust,omitempty"`
 	Level     int32                  `protobuf:"varint,9,opt,name=level,proto3" json:"level,omitempty"` // feature level of the cluster: what its managers all understand
 	// The index of the answer before on this stream, of whose tasks, services and nodes
@@ -8708,7 +9799,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8720,7 +9811,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8733,7 +9824,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -8781,6 +9872,13 @@ func (x *AssignmentsResponse) GetNodes() []*NodeInfo {
 func (x *AssignmentsResponse) GetCluster() *Cluster {
 	if x != nil {
 		return x.Cluster
+	}
+	return nil
+}
+
+func (x *AssignmentsResponse) GetProxy() *Proxy {
+	if x != nil {
+		return x.Proxy
 	}
 	return nil
 }
@@ -8847,7 +9945,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8859,7 +9957,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8872,7 +9970,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -8914,7 +10012,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8926,7 +10024,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8939,7 +10037,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -9015,7 +10113,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9027,7 +10125,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9040,7 +10138,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -9279,7 +10377,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9291,7 +10389,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9304,7 +10402,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *HeldImage) GetName() string {
@@ -9345,7 +10443,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9357,7 +10455,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9370,7 +10468,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -9397,7 +10495,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9409,7 +10507,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9422,7 +10520,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -9448,7 +10546,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9460,7 +10558,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9473,7 +10571,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -9495,7 +10593,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9507,7 +10605,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9520,7 +10618,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -9559,7 +10657,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9571,7 +10669,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9584,7 +10682,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -9645,7 +10743,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9657,7 +10755,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9670,7 +10768,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -9744,7 +10842,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9756,7 +10854,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9769,7 +10867,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -9881,7 +10979,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9893,7 +10991,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9906,7 +11004,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -9961,7 +11059,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9973,7 +11071,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9986,7 +11084,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -10016,7 +11114,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10028,7 +11126,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10041,7 +11139,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -10092,7 +11190,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10104,7 +11202,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10117,7 +11215,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -10164,7 +11262,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10176,7 +11274,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10189,7 +11287,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -10213,7 +11311,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10225,7 +11323,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10238,7 +11336,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -10295,7 +11393,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10307,7 +11405,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10320,7 +11418,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -10360,7 +11458,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10372,7 +11470,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10385,7 +11483,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -10404,7 +11502,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10416,7 +11514,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10429,7 +11527,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -10448,7 +11546,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10460,7 +11558,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10473,7 +11571,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -10495,7 +11593,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10507,7 +11605,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10520,7 +11618,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -10552,7 +11650,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10564,7 +11662,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10577,7 +11675,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 type FlowsResponse struct {
@@ -10590,7 +11688,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10602,7 +11700,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10615,7 +11713,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -10648,7 +11746,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10660,7 +11758,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10673,7 +11771,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -10744,7 +11842,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10756,7 +11854,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10769,7 +11867,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -10852,7 +11950,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10864,7 +11962,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10877,7 +11975,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -10903,7 +12001,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10915,7 +12013,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10928,7 +12026,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -10952,7 +12050,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10964,7 +12062,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10977,7 +12075,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -11037,7 +12135,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11049,7 +12147,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11062,7 +12160,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -11171,7 +12269,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11183,7 +12281,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11196,7 +12294,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 type TasksResponse struct {
@@ -11208,7 +12306,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11220,7 +12318,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11233,7 +12331,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -11253,7 +12351,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11265,7 +12363,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11278,7 +12376,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -11306,7 +12404,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11318,7 +12416,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11331,7 +12429,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -11382,7 +12480,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11394,7 +12492,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11407,7 +12505,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -11524,7 +12622,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11536,7 +12634,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11549,7 +12647,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -11567,7 +12665,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11579,7 +12677,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11592,7 +12690,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 type RegistryLoginRequest struct {
@@ -11604,7 +12702,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11616,7 +12714,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11629,7 +12727,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -11647,7 +12745,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11659,7 +12757,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11672,7 +12770,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 type VolumeKeepRequest struct {
@@ -11684,7 +12782,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11696,7 +12794,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11709,7 +12807,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -11727,7 +12825,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11739,7 +12837,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11752,7 +12850,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 type StatsRequest struct {
@@ -11765,7 +12863,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11777,7 +12875,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11790,7 +12888,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -11818,7 +12916,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11830,7 +12928,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11843,7 +12941,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -11876,7 +12974,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11888,7 +12986,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11901,7 +12999,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -11922,7 +13020,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11934,7 +13032,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11947,7 +13045,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -11987,7 +13085,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11999,7 +13097,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12012,7 +13110,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -12111,7 +13209,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12123,7 +13221,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12136,7 +13234,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -12161,7 +13259,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12173,7 +13271,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12186,7 +13284,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 type ExecResponse struct {
@@ -12203,7 +13301,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12215,7 +13313,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12228,7 +13326,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -12300,7 +13398,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12312,7 +13410,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12325,7 +13423,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -12378,7 +13476,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12390,7 +13488,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12403,7 +13501,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -12467,7 +13565,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12479,7 +13577,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12492,7 +13590,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *CopySource) GetPath() string {
@@ -12530,7 +13628,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12542,7 +13640,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12555,7 +13653,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -12629,7 +13727,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12641,7 +13739,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12654,7 +13752,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -12739,7 +13837,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12751,7 +13849,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12764,7 +13862,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -12796,7 +13894,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12808,7 +13906,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12821,7 +13919,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 type PauseRequest struct {
@@ -12834,7 +13932,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12846,7 +13944,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12859,7 +13957,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -12884,7 +13982,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12896,7 +13994,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12909,7 +14007,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 type LimitRequest struct {
@@ -12922,7 +14020,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12934,7 +14032,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12947,7 +14045,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -12972,7 +14070,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12984,7 +14082,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12997,7 +14095,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 type ChangesRequest struct {
@@ -13009,7 +14107,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13021,7 +14119,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13034,7 +14132,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -13053,7 +14151,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13065,7 +14163,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13078,7 +14176,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -13097,7 +14195,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13109,7 +14207,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13122,7 +14220,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -13141,7 +14239,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13153,7 +14251,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13166,7 +14264,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -13190,7 +14288,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +14300,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +14313,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -13269,7 +14367,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13281,7 +14379,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13294,7 +14392,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -13314,7 +14412,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13326,7 +14424,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13339,7 +14437,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -13365,7 +14463,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13377,7 +14475,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13390,7 +14488,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -13409,7 +14507,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13421,7 +14519,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13434,7 +14532,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -13453,7 +14551,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13465,7 +14563,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13478,7 +14576,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -13496,7 +14594,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13508,7 +14606,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13521,7 +14619,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 type SaveSnapshotResponse struct {
@@ -13533,7 +14631,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13545,7 +14643,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13558,7 +14656,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -13585,7 +14683,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13597,7 +14695,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13610,7 +14708,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *Image) GetName() string {
@@ -13684,7 +14782,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13696,7 +14794,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13709,7 +14807,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 type ImageListResponse struct {
@@ -13722,7 +14820,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13734,7 +14832,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13747,7 +14845,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -13775,7 +14873,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13787,7 +14885,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13800,7 +14898,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -13836,7 +14934,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13848,7 +14946,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13861,7 +14959,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -13905,7 +15003,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13917,7 +15015,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13930,7 +15028,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -13971,7 +15069,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13983,7 +15081,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13996,7 +15094,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -14024,7 +15122,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14036,7 +15134,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14049,7 +15147,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -14083,7 +15181,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14095,7 +15193,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14108,7 +15206,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -14138,7 +15236,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14150,7 +15248,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14163,7 +15261,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -14197,7 +15295,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14209,7 +15307,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14222,7 +15320,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -14249,7 +15347,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14261,7 +15359,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14274,7 +15372,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -14301,7 +15399,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14313,7 +15411,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14326,7 +15424,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -14352,7 +15450,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14364,7 +15462,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14377,7 +15475,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -14397,7 +15495,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14409,7 +15507,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14422,7 +15520,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -14449,7 +15547,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14461,7 +15559,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14474,7 +15572,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -14500,7 +15598,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14512,7 +15610,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14525,7 +15623,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -14546,7 +15644,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14558,7 +15656,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14571,7 +15669,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -14596,7 +15694,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14608,7 +15706,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14621,7 +15719,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 type ImageSaveRequest struct {
@@ -14633,7 +15731,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14645,7 +15743,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14658,7 +15756,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -14677,7 +15775,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14689,7 +15787,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14702,7 +15800,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -14724,7 +15822,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14736,7 +15834,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14749,7 +15847,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -14793,7 +15891,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14805,7 +15903,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14818,7 +15916,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -14867,7 +15965,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14879,7 +15977,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14892,7 +15990,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -14933,7 +16031,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14945,7 +16043,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14958,7 +16056,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *Volume) GetName() string {
@@ -15032,7 +16130,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15044,7 +16142,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15057,7 +16155,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 type VolumeListResponse struct {
@@ -15071,7 +16169,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15083,7 +16181,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15096,7 +16194,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -15132,7 +16230,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15144,7 +16242,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15157,7 +16255,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -15197,7 +16295,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15209,7 +16307,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15222,7 +16320,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -15242,7 +16340,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15254,7 +16352,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15267,7 +16365,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -15292,7 +16390,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15304,7 +16402,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15317,7 +16415,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 type VolumeExportRequest struct {
@@ -15329,7 +16427,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15341,7 +16439,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15354,7 +16452,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -15373,7 +16471,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15385,7 +16483,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15398,7 +16496,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -15418,7 +16516,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15430,7 +16528,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15443,7 +16541,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -15468,7 +16566,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15480,7 +16578,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15493,7 +16591,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 type VolumeReadRequest struct {
@@ -15509,7 +16607,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15521,7 +16619,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15534,7 +16632,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -15582,7 +16680,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15594,7 +16692,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15607,7 +16705,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -15636,7 +16734,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15648,7 +16746,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15661,7 +16759,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -15695,7 +16793,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15707,7 +16805,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15720,7 +16818,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -15738,7 +16836,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15750,7 +16848,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15763,7 +16861,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 type InfoRequest struct {
@@ -15774,7 +16872,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15786,7 +16884,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15799,7 +16897,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 type InfoResponse struct {
@@ -15837,7 +16935,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15849,7 +16947,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15862,7 +16960,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -16068,7 +17166,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16080,7 +17178,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16093,7 +17191,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -16188,7 +17286,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16200,7 +17298,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16213,7 +17311,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -16280,7 +17378,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16292,7 +17390,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16305,7 +17403,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -16367,7 +17465,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16379,7 +17477,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16392,7 +17490,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -16418,7 +17516,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16430,7 +17528,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16443,7 +17541,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -16461,7 +17559,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16473,7 +17571,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16486,7 +17584,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 type DoctorRequest struct {
@@ -16497,7 +17595,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16509,7 +17607,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16522,7 +17620,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 type DoctorResponse struct {
@@ -16535,7 +17633,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16547,7 +17645,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16560,7 +17658,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -16577,6 +17675,126 @@ func (x *DoctorResponse) GetObjects() []*DoctorResponse_Object {
 	return nil
 }
 
+type ProxyCertificatesResponse_Host struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Chain         []byte                 `protobuf:"bytes,2,opt,name=chain,proto3" json:"chain,omitempty"` // PEM; empty: it has no certificate
+	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxyCertificatesResponse_Host) Reset() {
+	*x = ProxyCertificatesResponse_Host{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxyCertificatesResponse_Host) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
+
+func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxyCertificatesResponse_Host.ProtoReflect.Descriptor instead.
+func (*ProxyCertificatesResponse_Host) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33, 0}
+}
+
+func (x *ProxyCertificatesResponse_Host) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProxyCertificatesResponse_Host) GetChain() []byte {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+func (x *ProxyCertificatesResponse_Host) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+type ProxyChallengesResponse_Challenge struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Host             string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Token            string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	KeyAuthorization string                 `protobuf:"bytes,3,opt,name=key_authorization,json=keyAuthorization,proto3" json:"key_authorization,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ProxyChallengesResponse_Challenge) Reset() {
+	*x = ProxyChallengesResponse_Challenge{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxyChallengesResponse_Challenge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
+
+func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxyChallengesResponse_Challenge.ProtoReflect.Descriptor instead.
+func (*ProxyChallengesResponse_Challenge) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35, 0}
+}
+
+func (x *ProxyChallengesResponse_Challenge) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *ProxyChallengesResponse_Challenge) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *ProxyChallengesResponse_Challenge) GetKeyAuthorization() string {
+	if x != nil {
+		return x.KeyAuthorization
+	}
+	return ""
+}
+
 type ShowCAResponse_Root struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Certificate   []byte                 `protobuf:"bytes,1,opt,name=certificate,proto3" json:"certificate,omitempty"` // DER
@@ -16589,7 +17807,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16601,7 +17819,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16614,7 +17832,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -16656,7 +17874,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16668,7 +17886,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16681,7 +17899,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -16715,7 +17933,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16727,7 +17945,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16740,7 +17958,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -16767,7 +17985,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16779,7 +17997,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16792,7 +18010,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125, 3}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144, 3}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -16825,7 +18043,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16837,7 +18055,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16850,7 +18068,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -16918,7 +18136,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16930,7 +18148,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16943,7 +18161,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155, 0}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -16995,7 +18213,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17007,7 +18225,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17020,7 +18238,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -17071,7 +18289,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17083,7 +18301,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17096,7 +18314,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159, 0}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -17142,7 +18360,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17154,7 +18372,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17167,7 +18385,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -17234,7 +18452,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17246,7 +18464,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17259,7 +18477,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -17309,7 +18527,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17321,7 +18539,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17334,7 +18552,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -17377,7 +18595,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17389,7 +18607,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17402,7 +18620,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -17460,7 +18678,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17472,7 +18690,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17485,7 +18703,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -17628,7 +18846,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17640,7 +18858,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17653,7 +18871,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -17695,7 +18913,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17707,7 +18925,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17720,7 +18938,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -17757,7 +18975,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17769,7 +18987,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17782,7 +19000,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -17843,7 +19061,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17855,7 +19073,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17868,7 +19086,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -17986,7 +19204,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17998,7 +19216,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18011,7 +19229,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -18042,7 +19260,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18054,7 +19272,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18067,7 +19285,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -18122,7 +19340,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18134,7 +19352,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18147,7 +19365,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -18176,7 +19394,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18188,7 +19406,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18201,7 +19419,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -18247,7 +19465,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18259,7 +19477,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18272,7 +19490,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -18543,7 +19761,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x10\n" +
-	"\x03nat\x18\x06 \x01(\bR\x03nat\"\xae\b\n" +
+	"\x03nat\x18\x06 \x01(\bR\x03nat\"\xd7\b\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -18556,7 +19774,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vrestart_max\x18\t \x01(\x05R\n" +
 	"restartMax\x12$\n" +
 	"\x05ports\x18\n" +
-	" \x03(\v2\x0e.shoal.v1.PortR\x05ports\x12*\n" +
+	" \x03(\v2\x0e.shoal.v1.PortR\x05ports\x12'\n" +
+	"\x06routes\x18U \x03(\v2\x0f.shoal.v1.RouteR\x06routes\x12*\n" +
 	"\x11listen_timeout_ms\x18\v \x01(\x03R\x0flistenTimeoutMs\x12.\n" +
 	"\x06update\x18\f \x01(\v2\x16.shoal.v1.UpdateConfigR\x06update\x122\n" +
 	"\brollback\x18\r \x01(\v2\x16.shoal.v1.UpdateConfigR\brollback\x12!\n" +
@@ -18578,7 +19797,89 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x11on_missing_volume\x18  \x01(\tR\x0fonMissingVolume\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"n\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
+	"\x05Route\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\rR\x04port\x12\x12\n" +
+	"\x04http\x18\x04 \x01(\bR\x04http\x12\x16\n" +
+	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x16\n" +
+	"\x06issuer\x18\x06 \x01(\tR\x06issuer\"H\n" +
+	"\x05Proxy\x12 \n" +
+	"\vconstraints\x18\x01 \x03(\tR\vconstraints\x12\x1d\n" +
+	"\n" +
+	"access_log\x18\x02 \x01(\bR\taccessLog\"R\n" +
+	"\x06Issuer\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
+	"\x05email\x18\x02 \x01(\tR\x05email\x12\x14\n" +
+	"\x05roots\x18\x03 \x01(\tR\x05roots\"\xa8\x01\n" +
+	"\tRouteInfo\x12%\n" +
+	"\x05route\x18\x01 \x01(\v2\x0f.shoal.v1.RouteR\x05route\x12\x1d\n" +
+	"\n" +
+	"service_id\x18\x02 \x01(\tR\tserviceId\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12;\n" +
+	"\vcertificate\x18\x04 \x01(\v2\x19.shoal.v1.CertificateInfoR\vcertificate\"\xe0\x02\n" +
+	"\x0fCertificateInfo\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\tR\x06secret\x12\x1b\n" +
+	"\tissued_by\x18\x04 \x01(\tR\bissuedBy\x12\x16\n" +
+	"\x06serial\x18\x05 \x01(\tR\x06serial\x12\"\n" +
+	"\rnot_before_ms\x18\x06 \x01(\x03R\vnotBeforeMs\x12 \n" +
+	"\fnot_after_ms\x18\a \x01(\x03R\n" +
+	"notAfterMs\x12\"\n" +
+	"\rnext_order_ms\x18\b \x01(\x03R\vnextOrderMs\x12\x18\n" +
+	"\amessage\x18\t \x01(\tR\amessage\x12\x1a\n" +
+	"\bfailures\x18\n" +
+	" \x01(\x05R\bfailures\x12\x1a\n" +
+	"\bordering\x18\v \x01(\bR\bordering\x12\x16\n" +
+	"\x06behind\x18\f \x03(\tR\x06behind\"A\n" +
+	"\x11ListRoutesRequest\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"W\n" +
+	"\x12ListRoutesResponse\x12+\n" +
+	"\x06routes\x18\x01 \x03(\v2\x13.shoal.v1.RouteInfoR\x06routes\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodes\"'\n" +
+	"\x11RenewRouteRequest\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\"\x14\n" +
+	"\x12RenewRouteResponse\"\x12\n" +
+	"\x10ShowProxyRequest\"\xc1\x01\n" +
+	"\x11ShowProxyResponse\x12%\n" +
+	"\x05proxy\x18\x01 \x01(\v2\x0f.shoal.v1.ProxyR\x05proxy\x12(\n" +
+	"\x06issuer\x18\x02 \x01(\v2\x10.shoal.v1.IssuerR\x06issuer\x12+\n" +
+	"\x11default_directory\x18\x03 \x01(\tR\x10defaultDirectory\x12\x14\n" +
+	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12\x18\n" +
+	"\aversion\x18\x05 \x01(\x04R\aversion\"\x7f\n" +
+	"\x12UpdateProxyRequest\x12%\n" +
+	"\x05proxy\x18\x01 \x01(\v2\x0f.shoal.v1.ProxyR\x05proxy\x12(\n" +
+	"\x06issuer\x18\x02 \x01(\v2\x10.shoal.v1.IssuerR\x06issuer\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\x15\n" +
+	"\x13UpdateProxyResponse\"\x14\n" +
+	"\x12ShowRouteCARequest\"7\n" +
+	"\x13ShowRouteCAResponse\x12 \n" +
+	"\vcertificate\x18\x01 \x01(\tR\vcertificate\"^\n" +
+	"\x18ProxyCertificatesRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x18\n" +
+	"\aserving\x18\x03 \x01(\bR\aserving\"\xc7\x01\n" +
+	"\x19ProxyCertificatesResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
+	"\x03all\x18\x02 \x01(\bR\x03all\x12>\n" +
+	"\x05hosts\x18\x03 \x03(\v2(.shoal.v1.ProxyCertificatesResponse.HostR\x05hosts\x1aB\n" +
+	"\x04Host\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05chain\x18\x02 \x01(\fR\x05chain\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\",\n" +
+	"\x16ProxyChallengesRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\"\xca\x01\n" +
+	"\x17ProxyChallengesResponse\x12K\n" +
+	"\n" +
+	"challenges\x18\x01 \x03(\v2+.shoal.v1.ProxyChallengesResponse.ChallengeR\n" +
+	"challenges\x1ab\n" +
+	"\tChallenge\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12+\n" +
+	"\x11key_authorization\x18\x03 \x01(\tR\x10keyAuthorization\"n\n" +
 	"\aBalance\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x1f\n" +
 	"\vaffinity_ms\x18\x02 \x01(\x03R\n" +
@@ -19103,7 +20404,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
 	"\vnodes_since\x18\x03 \x01(\x04R\n" +
-	"nodesSince\"\xc5\x04\n" +
+	"nodesSince\"\xec\x04\n" +
 	"\x13AssignmentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12$\n" +
@@ -19112,6 +20413,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bservices\x18\x05 \x03(\v2\x11.shoal.v1.ServiceR\bservices\x12(\n" +
 	"\x05nodes\x18\x06 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\x12+\n" +
 	"\acluster\x18\a \x01(\v2\x11.shoal.v1.ClusterR\acluster\x12%\n" +
+	"\x05proxy\x18U \x01(\v2\x0f.shoal.v1.ProxyR\x05proxy\x12%\n" +
 	"\x05trust\x18\b \x01(\v2\x0f.shoal.v1.TrustR\x05trust\x12\x14\n" +
 	"\x05level\x18\t \x01(\x05R\x05level\x12\x14\n" +
 	"\x05since\x18\n" +
@@ -19863,7 +21165,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xde\x1e\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\x84#\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -19894,7 +21196,16 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tTaskBlobs\x12\x1a.shoal.v1.TaskBlobsRequest\x1a\x1b.shoal.v1.TaskBlobsResponse\x12J\n" +
 	"\vListVolumes\x12\x1c.shoal.v1.ListVolumesRequest\x1a\x1d.shoal.v1.ListVolumesResponse\x12G\n" +
 	"\n" +
-	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12M\n" +
+	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12G\n" +
+	"\n" +
+	"ListRoutes\x12\x1b.shoal.v1.ListRoutesRequest\x1a\x1c.shoal.v1.ListRoutesResponse\x12G\n" +
+	"\n" +
+	"RenewRoute\x12\x1b.shoal.v1.RenewRouteRequest\x1a\x1c.shoal.v1.RenewRouteResponse\x12D\n" +
+	"\tShowProxy\x12\x1a.shoal.v1.ShowProxyRequest\x1a\x1b.shoal.v1.ShowProxyResponse\x12J\n" +
+	"\vUpdateProxy\x12\x1c.shoal.v1.UpdateProxyRequest\x1a\x1d.shoal.v1.UpdateProxyResponse\x12J\n" +
+	"\vShowRouteCA\x12\x1c.shoal.v1.ShowRouteCARequest\x1a\x1d.shoal.v1.ShowRouteCAResponse\x12\\\n" +
+	"\x11ProxyCertificates\x12\".shoal.v1.ProxyCertificatesRequest\x1a#.shoal.v1.ProxyCertificatesResponse\x12V\n" +
+	"\x0fProxyChallenges\x12 .shoal.v1.ProxyChallengesRequest\x1a!.shoal.v1.ProxyChallengesResponse\x12M\n" +
 	"\fCheckChanges\x12\x1d.shoal.v1.CheckChangesRequest\x1a\x1e.shoal.v1.CheckChangesResponse\x12D\n" +
 	"\tListNodes\x12\x1a.shoal.v1.ListNodesRequest\x1a\x1b.shoal.v1.ListNodesResponse\x12G\n" +
 	"\n" +
@@ -20000,311 +21311,332 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 295)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 316)
 var file_shoal_v1_shoal_proto_goTypes = []any{
-	(ChangesResponse_Kind)(0),           // 0: shoal.v1.ChangesResponse.Kind
-	(*Network)(nil),                     // 1: shoal.v1.Network
-	(*EncryptionKey)(nil),               // 2: shoal.v1.EncryptionKey
-	(*RotateEncryptionRequest)(nil),     // 3: shoal.v1.RotateEncryptionRequest
-	(*RotateEncryptionResponse)(nil),    // 4: shoal.v1.RotateEncryptionResponse
-	(*Encryption)(nil),                  // 5: shoal.v1.Encryption
-	(*NetworkAttachment)(nil),           // 6: shoal.v1.NetworkAttachment
-	(*Owner)(nil),                       // 7: shoal.v1.Owner
-	(*TaskSpec)(nil),                    // 8: shoal.v1.TaskSpec
-	(*LogConfig)(nil),                   // 9: shoal.v1.LogConfig
-	(*BlobRef)(nil),                     // 10: shoal.v1.BlobRef
-	(*Blob)(nil),                        // 11: shoal.v1.Blob
-	(*Resources)(nil),                   // 12: shoal.v1.Resources
-	(*Container)(nil),                   // 13: shoal.v1.Container
-	(*Mount)(nil),                       // 14: shoal.v1.Mount
-	(*HealthCheck)(nil),                 // 15: shoal.v1.HealthCheck
-	(*Port)(nil),                        // 16: shoal.v1.Port
-	(*ServiceSpec)(nil),                 // 17: shoal.v1.ServiceSpec
-	(*Balance)(nil),                     // 18: shoal.v1.Balance
-	(*UpdateConfig)(nil),                // 19: shoal.v1.UpdateConfig
-	(*UpdateStatus)(nil),                // 20: shoal.v1.UpdateStatus
-	(*VIPs)(nil),                        // 21: shoal.v1.VIPs
-	(*Service)(nil),                     // 22: shoal.v1.Service
-	(*Finding)(nil),                     // 23: shoal.v1.Finding
-	(*NodeFault)(nil),                   // 24: shoal.v1.NodeFault
-	(*Attachment)(nil),                  // 25: shoal.v1.Attachment
-	(*TaskStatus)(nil),                  // 26: shoal.v1.TaskStatus
-	(*Stopping)(nil),                    // 27: shoal.v1.Stopping
-	(*Task)(nil),                        // 28: shoal.v1.Task
-	(*NodeInfo)(nil),                    // 29: shoal.v1.NodeInfo
-	(*Cluster)(nil),                     // 30: shoal.v1.Cluster
-	(*ClusterSettings)(nil),             // 31: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),          // 32: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),         // 33: shoal.v1.ShowClusterResponse
-	(*UpdateClusterRequest)(nil),        // 34: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),       // 35: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),        // 36: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),       // 37: shoal.v1.ChangeOwnTaskResponse
-	(*CreateNetworkRequest)(nil),        // 38: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),       // 39: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),         // 40: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),        // 41: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),        // 42: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),       // 43: shoal.v1.RemoveNetworkResponse
-	(*ConnectNetworkRequest)(nil),       // 44: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),      // 45: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),    // 46: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),   // 47: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                // 48: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),               // 49: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),               // 50: shoal.v1.EventsRequest
-	(*Event)(nil),                       // 51: shoal.v1.Event
-	(*CreateServiceRequest)(nil),        // 52: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),       // 53: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),        // 54: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),       // 55: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),         // 56: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),        // 57: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),        // 58: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),       // 59: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),           // 60: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),          // 61: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),            // 62: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),           // 63: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),             // 64: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),            // 65: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),            // 66: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),           // 67: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),           // 68: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),          // 69: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),           // 70: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),       // 71: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),      // 72: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),         // 73: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),        // 74: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),       // 75: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),      // 76: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),         // 77: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),        // 78: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                    // 79: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),          // 80: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),            // 81: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),           // 82: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),           // 83: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),          // 84: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),           // 85: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),          // 86: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),             // 87: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),            // 88: shoal.v1.JoinNodeResponse
-	(*Certificate)(nil),                 // 89: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),     // 90: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),    // 91: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                        // 92: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),            // 93: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),           // 94: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),            // 95: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),           // 96: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),          // 97: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),         // 98: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),               // 99: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),              // 100: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),            // 101: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),           // 102: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),             // 103: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),            // 104: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),         // 105: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),        // 106: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),           // 107: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),          // 108: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),           // 109: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),          // 110: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),          // 111: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),         // 112: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),            // 113: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),           // 114: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),           // 115: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),          // 116: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),            // 117: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),           // 118: shoal.v1.TaskBlobsResponse
-	(*Change)(nil),                      // 119: shoal.v1.Change
-	(*CheckChangesRequest)(nil),         // 120: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),        // 121: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),          // 122: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),         // 123: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                       // 124: shoal.v1.Trust
-	(*GossipKey)(nil),                   // 125: shoal.v1.GossipKey
-	(*ReportRequest)(nil),               // 126: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                   // 127: shoal.v1.HeldImage
-	(*ReportResponse)(nil),              // 128: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),       // 129: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),      // 130: shoal.v1.CheckEndpointsResponse
-	(*FindImageRequest)(nil),            // 131: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),           // 132: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                  // 133: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                  // 134: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),               // 135: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),          // 136: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),         // 137: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),           // 138: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),          // 139: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),          // 140: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),         // 141: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),             // 142: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),            // 143: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),           // 144: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),          // 145: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                // 146: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),               // 147: shoal.v1.FlowsResponse
-	(*Flow)(nil),                        // 148: shoal.v1.Flow
-	(*TraceRequest)(nil),                // 149: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                // 150: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 151: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                 // 152: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),               // 153: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                // 154: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),               // 155: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),           // 156: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),          // 157: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                   // 158: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),          // 159: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),         // 160: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),        // 161: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),       // 162: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),           // 163: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),          // 164: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                // 165: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),               // 166: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),               // 167: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),              // 168: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                 // 169: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),               // 170: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),              // 171: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                // 172: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                 // 173: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                // 174: shoal.v1.LogsResponse
-	(*CopySource)(nil),                  // 175: shoal.v1.CopySource
-	(*CopyRequest)(nil),                 // 176: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                // 177: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                 // 178: shoal.v1.KillRequest
-	(*KillResponse)(nil),                // 179: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                // 180: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),               // 181: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                // 182: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),               // 183: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),              // 184: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),             // 185: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),               // 186: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),              // 187: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),               // 188: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),              // 189: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                  // 190: shoal.v1.TopRequest
-	(*TopResponse)(nil),                 // 191: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                 // 192: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                // 193: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),         // 194: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 195: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                       // 196: shoal.v1.Image
-	(*ImageListRequest)(nil),            // 197: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),           // 198: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),            // 199: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),           // 200: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),               // 201: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),            // 202: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),           // 203: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),         // 204: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),        // 205: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),          // 206: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),           // 207: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),         // 208: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),         // 209: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),        // 210: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),            // 211: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),           // 212: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),             // 213: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),            // 214: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),            // 215: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),           // 216: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),           // 217: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),            // 218: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),           // 219: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                      // 220: shoal.v1.Volume
-	(*VolumeListRequest)(nil),           // 221: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),          // 222: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),         // 223: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),        // 224: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),         // 225: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),        // 226: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),         // 227: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),        // 228: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),         // 229: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),        // 230: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),           // 231: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),          // 232: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),      // 233: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),               // 234: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),              // 235: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                 // 236: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                // 237: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                 // 238: shoal.v1.InitRequest
-	(*InitResponse)(nil),                // 239: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                 // 240: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                // 241: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                // 242: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),               // 243: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),               // 244: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),              // 245: shoal.v1.DoctorResponse
-	nil,                                 // 246: shoal.v1.Network.LabelsEntry
-	nil,                                 // 247: shoal.v1.Network.OptionsEntry
-	nil,                                 // 248: shoal.v1.Network.ReservedEntry
-	nil,                                 // 249: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                 // 250: shoal.v1.Blob.LabelsEntry
-	nil,                                 // 251: shoal.v1.Container.SysctlsEntry
-	nil,                                 // 252: shoal.v1.Mount.LabelsEntry
-	nil,                                 // 253: shoal.v1.Mount.DriverOptsEntry
-	nil,                                 // 254: shoal.v1.ServiceSpec.LabelsEntry
-	nil,                                 // 255: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 256: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 257: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 258: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 259: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 260: shoal.v1.Event.AttributesEntry
-	nil,                                 // 261: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 262: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 263: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 264: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 265: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 266: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 267: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 268: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 269: shoal.v1.ReportRequest.FindingsEntry
-	(*ReportRequest_Fault)(nil),         // 270: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 271: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 272: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 273: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Image)(nil),   // 274: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 275: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 276: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 277: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 278: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 279: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 280: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 281: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 282: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 283: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 284: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 285: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 286: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 287: shoal.v1.ChangesResponse.Change
-	nil,                                 // 288: shoal.v1.Image.LabelsEntry
-	nil,                                 // 289: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 290: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 291: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 292: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 293: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 294: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 295: shoal.v1.DoctorResponse.Object
+	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
+	(*Network)(nil),                           // 1: shoal.v1.Network
+	(*EncryptionKey)(nil),                     // 2: shoal.v1.EncryptionKey
+	(*RotateEncryptionRequest)(nil),           // 3: shoal.v1.RotateEncryptionRequest
+	(*RotateEncryptionResponse)(nil),          // 4: shoal.v1.RotateEncryptionResponse
+	(*Encryption)(nil),                        // 5: shoal.v1.Encryption
+	(*NetworkAttachment)(nil),                 // 6: shoal.v1.NetworkAttachment
+	(*Owner)(nil),                             // 7: shoal.v1.Owner
+	(*TaskSpec)(nil),                          // 8: shoal.v1.TaskSpec
+	(*LogConfig)(nil),                         // 9: shoal.v1.LogConfig
+	(*BlobRef)(nil),                           // 10: shoal.v1.BlobRef
+	(*Blob)(nil),                              // 11: shoal.v1.Blob
+	(*Resources)(nil),                         // 12: shoal.v1.Resources
+	(*Container)(nil),                         // 13: shoal.v1.Container
+	(*Mount)(nil),                             // 14: shoal.v1.Mount
+	(*HealthCheck)(nil),                       // 15: shoal.v1.HealthCheck
+	(*Port)(nil),                              // 16: shoal.v1.Port
+	(*ServiceSpec)(nil),                       // 17: shoal.v1.ServiceSpec
+	(*Route)(nil),                             // 18: shoal.v1.Route
+	(*Proxy)(nil),                             // 19: shoal.v1.Proxy
+	(*Issuer)(nil),                            // 20: shoal.v1.Issuer
+	(*RouteInfo)(nil),                         // 21: shoal.v1.RouteInfo
+	(*CertificateInfo)(nil),                   // 22: shoal.v1.CertificateInfo
+	(*ListRoutesRequest)(nil),                 // 23: shoal.v1.ListRoutesRequest
+	(*ListRoutesResponse)(nil),                // 24: shoal.v1.ListRoutesResponse
+	(*RenewRouteRequest)(nil),                 // 25: shoal.v1.RenewRouteRequest
+	(*RenewRouteResponse)(nil),                // 26: shoal.v1.RenewRouteResponse
+	(*ShowProxyRequest)(nil),                  // 27: shoal.v1.ShowProxyRequest
+	(*ShowProxyResponse)(nil),                 // 28: shoal.v1.ShowProxyResponse
+	(*UpdateProxyRequest)(nil),                // 29: shoal.v1.UpdateProxyRequest
+	(*UpdateProxyResponse)(nil),               // 30: shoal.v1.UpdateProxyResponse
+	(*ShowRouteCARequest)(nil),                // 31: shoal.v1.ShowRouteCARequest
+	(*ShowRouteCAResponse)(nil),               // 32: shoal.v1.ShowRouteCAResponse
+	(*ProxyCertificatesRequest)(nil),          // 33: shoal.v1.ProxyCertificatesRequest
+	(*ProxyCertificatesResponse)(nil),         // 34: shoal.v1.ProxyCertificatesResponse
+	(*ProxyChallengesRequest)(nil),            // 35: shoal.v1.ProxyChallengesRequest
+	(*ProxyChallengesResponse)(nil),           // 36: shoal.v1.ProxyChallengesResponse
+	(*Balance)(nil),                           // 37: shoal.v1.Balance
+	(*UpdateConfig)(nil),                      // 38: shoal.v1.UpdateConfig
+	(*UpdateStatus)(nil),                      // 39: shoal.v1.UpdateStatus
+	(*VIPs)(nil),                              // 40: shoal.v1.VIPs
+	(*Service)(nil),                           // 41: shoal.v1.Service
+	(*Finding)(nil),                           // 42: shoal.v1.Finding
+	(*NodeFault)(nil),                         // 43: shoal.v1.NodeFault
+	(*Attachment)(nil),                        // 44: shoal.v1.Attachment
+	(*TaskStatus)(nil),                        // 45: shoal.v1.TaskStatus
+	(*Stopping)(nil),                          // 46: shoal.v1.Stopping
+	(*Task)(nil),                              // 47: shoal.v1.Task
+	(*NodeInfo)(nil),                          // 48: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 49: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 50: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 51: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 52: shoal.v1.ShowClusterResponse
+	(*UpdateClusterRequest)(nil),              // 53: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 54: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 55: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 56: shoal.v1.ChangeOwnTaskResponse
+	(*CreateNetworkRequest)(nil),              // 57: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 58: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 59: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 60: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 61: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 62: shoal.v1.RemoveNetworkResponse
+	(*ConnectNetworkRequest)(nil),             // 63: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 64: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 65: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 66: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 67: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 68: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 69: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 70: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 71: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 72: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 73: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 74: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 75: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 76: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 77: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 78: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 79: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 80: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 81: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 82: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 83: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 84: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 85: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 86: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 87: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 88: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 89: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 90: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 91: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 92: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 93: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 94: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 95: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 96: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 97: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 98: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 99: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 100: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 101: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 102: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 103: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 104: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 105: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 106: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 107: shoal.v1.JoinNodeResponse
+	(*Certificate)(nil),                       // 108: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 109: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 110: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 111: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 112: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 113: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 114: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 115: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 116: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 117: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 118: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 119: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 120: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 121: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 122: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 123: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 124: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 125: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 126: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 127: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 128: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 129: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 130: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 131: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 132: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 133: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 134: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 135: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 136: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 137: shoal.v1.TaskBlobsResponse
+	(*Change)(nil),                            // 138: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 139: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 140: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 141: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 142: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 143: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 144: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 145: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 146: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 147: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 148: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 149: shoal.v1.CheckEndpointsResponse
+	(*FindImageRequest)(nil),                  // 150: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 151: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 152: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 153: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 154: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 155: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 156: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 157: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 158: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 159: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 160: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 161: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 162: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 163: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 164: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 165: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 166: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 167: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 168: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 169: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 170: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 171: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 172: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 173: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 174: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 175: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 176: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 177: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 178: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 179: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 180: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 181: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 182: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 183: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 184: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 185: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 186: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 187: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 188: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 189: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 190: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 191: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 192: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 193: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 194: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 195: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 196: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                       // 197: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 198: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 199: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 200: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 201: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 202: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 203: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 204: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 205: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 206: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 207: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 208: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 209: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 210: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 211: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 212: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 213: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 214: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 215: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 216: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 217: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 218: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 219: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 220: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 221: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 222: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 223: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 224: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 225: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 226: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 227: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 228: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 229: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 230: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 231: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 232: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 233: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 234: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 235: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 236: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 237: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 238: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 239: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 240: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 241: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 242: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 243: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 244: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 245: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 246: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 247: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 248: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 249: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 250: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 251: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 252: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 253: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 254: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 255: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 256: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                       // 257: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 258: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 259: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 260: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 261: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 262: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 263: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 264: shoal.v1.DoctorResponse
+	nil,                                       // 265: shoal.v1.Network.LabelsEntry
+	nil,                                       // 266: shoal.v1.Network.OptionsEntry
+	nil,                                       // 267: shoal.v1.Network.ReservedEntry
+	nil,                                       // 268: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 269: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 270: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 271: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 272: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 273: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 274: shoal.v1.ProxyCertificatesResponse.Host
+	(*ProxyChallengesResponse_Challenge)(nil), // 275: shoal.v1.ProxyChallengesResponse.Challenge
+	nil,                                 // 276: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 277: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 278: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 279: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 280: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 281: shoal.v1.Event.AttributesEntry
+	nil,                                 // 282: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 283: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 284: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 285: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 286: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 287: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 288: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 289: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 290: shoal.v1.ReportRequest.FindingsEntry
+	(*ReportRequest_Fault)(nil),         // 291: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 292: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 293: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 294: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Image)(nil),   // 295: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 296: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 297: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 298: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 299: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 300: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 301: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 302: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 303: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 304: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 305: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 306: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 307: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 308: shoal.v1.ChangesResponse.Change
+	nil,                                 // 309: shoal.v1.Image.LabelsEntry
+	nil,                                 // 310: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 311: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 312: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 313: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 314: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 315: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 316: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	246, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	247, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	248, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	265, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	266, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	267, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
 	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	249, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	268, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -20312,393 +21644,418 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	250, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	269, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	251, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	252, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	253, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	254, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	270, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	271, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	272, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	273, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	19,  // 21: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	19,  // 22: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	18,  // 23: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	17,  // 24: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	21,  // 25: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
-	16,  // 26: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	24,  // 27: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
-	17,  // 28: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	20,  // 29: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	8,   // 30: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	25,  // 31: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	26,  // 32: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	16,  // 33: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	24,  // 34: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	27,  // 35: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	23,  // 36: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	255, // 37: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	256, // 38: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	2,   // 39: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	23,  // 40: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	30,  // 41: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	31,  // 42: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	31,  // 43: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	64,  // 44: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	66,  // 45: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	257, // 46: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	258, // 47: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	259, // 48: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	1,   // 49: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 50: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	28,  // 51: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	22,  // 52: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	28,  // 53: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	22,  // 54: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	22,  // 55: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	28,  // 56: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	260, // 57: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	17,  // 58: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	22,  // 59: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 60: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	22,  // 61: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	22,  // 62: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 63: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 64: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 65: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	28,  // 66: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	28,  // 67: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	27,  // 68: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	27,  // 69: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	28,  // 70: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	28,  // 71: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 72: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	79,  // 73: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 74: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 75: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	28,  // 76: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	60,  // 77: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	44,  // 78: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	46,  // 79: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	68,  // 80: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	70,  // 81: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	28,  // 82: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	261, // 83: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 84: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	28,  // 85: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	29,  // 86: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	262, // 87: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	29,  // 88: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 89: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	30,  // 90: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	29,  // 91: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 92: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	89,  // 93: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	124, // 94: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	92,  // 95: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	89,  // 96: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	92,  // 97: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	29,  // 98: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	263, // 99: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	263, // 100: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 101: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 102: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	264, // 103: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 104: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 105: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 106: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 107: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 108: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	38,  // 109: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 110: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 111: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 112: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 113: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	119, // 114: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	265, // 115: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	28,  // 116: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 117: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	22,  // 118: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	29,  // 119: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	30,  // 120: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	124, // 121: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	266, // 122: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	125, // 123: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 124: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	267, // 125: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	270, // 126: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	268, // 127: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 128: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	127, // 129: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	269, // 130: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	271, // 131: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	133, // 132: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	134, // 133: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	135, // 134: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	272, // 135: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	134, // 136: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	133, // 137: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	273, // 138: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	134, // 139: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	274, // 140: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	275, // 141: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	276, // 142: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	148, // 143: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	152, // 144: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	23,  // 145: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	278, // 146: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	152, // 147: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	28,  // 148: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	158, // 149: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 150: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	28,  // 151: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	279, // 152: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	51,  // 153: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	280, // 154: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	281, // 155: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	283, // 156: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	284, // 157: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	285, // 158: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	286, // 159: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	175, // 160: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 161: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	287, // 162: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	26,  // 163: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	288, // 164: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	196, // 165: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	201, // 166: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	201, // 167: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	196, // 168: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	289, // 169: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	290, // 170: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	220, // 171: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	291, // 172: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	292, // 173: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	220, // 174: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	293, // 175: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	29,  // 176: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 177: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	29,  // 178: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	29,  // 179: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	294, // 180: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	295, // 181: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	26,  // 182: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	23,  // 183: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	277, // 184: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	282, // 185: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	175, // 186: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 187: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	38,  // 188: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	40,  // 189: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	42,  // 190: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	44,  // 191: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	46,  // 192: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	52,  // 193: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	54,  // 194: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	56,  // 195: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	58,  // 196: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	60,  // 197: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	62,  // 198: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	64,  // 199: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	66,  // 200: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	68,  // 201: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	70,  // 202: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	107, // 203: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	109, // 204: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	111, // 205: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	113, // 206: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	115, // 207: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	117, // 208: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	136, // 209: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	138, // 210: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	120, // 211: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	81,  // 212: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	83,  // 213: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	85,  // 214: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	50,  // 215: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	48,  // 216: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	32,  // 217: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	34,  // 218: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	95,  // 219: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	97,  // 220: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	99,  // 221: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	103, // 222: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 223: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	101, // 224: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	194, // 225: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	90,  // 226: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	93,  // 227: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	87,  // 228: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	105, // 229: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	122, // 230: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	126, // 231: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	129, // 232: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	131, // 233: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	140, // 234: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	71,  // 235: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	73,  // 236: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	75,  // 237: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	77,  // 238: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	36,  // 239: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	197, // 240: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	199, // 241: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	202, // 242: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	204, // 243: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	206, // 244: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	207, // 245: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	209, // 246: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	211, // 247: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	213, // 248: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	215, // 249: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	217, // 250: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	218, // 251: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	161, // 252: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	163, // 253: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	221, // 254: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	223, // 255: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	225, // 256: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	227, // 257: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	229, // 258: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	231, // 259: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	169, // 260: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	170, // 261: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	176, // 262: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	173, // 263: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	192, // 264: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	178, // 265: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	180, // 266: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	182, // 267: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	184, // 268: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	186, // 269: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	188, // 270: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	190, // 271: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	154, // 272: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	156, // 273: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	50,  // 274: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	159, // 275: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	165, // 276: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	167, // 277: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	149, // 278: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	150, // 279: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	146, // 280: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	142, // 281: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	144, // 282: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	244, // 283: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	236, // 284: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	238, // 285: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	240, // 286: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	242, // 287: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	244, // 288: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	234, // 289: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	233, // 290: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	39,  // 291: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	41,  // 292: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	43,  // 293: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	45,  // 294: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	47,  // 295: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	53,  // 296: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	55,  // 297: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	57,  // 298: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	59,  // 299: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	61,  // 300: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	63,  // 301: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	65,  // 302: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	67,  // 303: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	69,  // 304: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	80,  // 305: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	108, // 306: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	110, // 307: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	112, // 308: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	114, // 309: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	116, // 310: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	118, // 311: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	137, // 312: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	139, // 313: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	121, // 314: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	82,  // 315: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	84,  // 316: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	86,  // 317: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	51,  // 318: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	49,  // 319: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	33,  // 320: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	35,  // 321: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	96,  // 322: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	98,  // 323: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	100, // 324: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	104, // 325: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 326: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	102, // 327: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	195, // 328: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	91,  // 329: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	94,  // 330: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	88,  // 331: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	106, // 332: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	123, // 333: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	128, // 334: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	130, // 335: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	132, // 336: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	141, // 337: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	72,  // 338: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	74,  // 339: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	76,  // 340: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	78,  // 341: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	37,  // 342: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	198, // 343: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	200, // 344: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	203, // 345: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	205, // 346: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	208, // 347: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	208, // 348: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	210, // 349: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	212, // 350: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	214, // 351: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	216, // 352: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	200, // 353: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	219, // 354: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	162, // 355: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	164, // 356: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	222, // 357: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	224, // 358: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	226, // 359: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	228, // 360: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	230, // 361: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	232, // 362: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	172, // 363: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	171, // 364: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	177, // 365: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	174, // 366: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	193, // 367: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	179, // 368: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	181, // 369: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	183, // 370: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	185, // 371: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	187, // 372: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	189, // 373: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	191, // 374: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	155, // 375: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	157, // 376: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	51,  // 377: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	160, // 378: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	166, // 379: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	168, // 380: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	153, // 381: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	151, // 382: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	147, // 383: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	143, // 384: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	145, // 385: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	245, // 386: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	237, // 387: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	239, // 388: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	241, // 389: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	243, // 390: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	245, // 391: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	235, // 392: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	239, // 393: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	291, // [291:394] is the sub-list for method output_type
-	188, // [188:291] is the sub-list for method input_type
-	188, // [188:188] is the sub-list for extension type_name
-	188, // [188:188] is the sub-list for extension extendee
-	0,   // [0:188] is the sub-list for field type_name
+	18,  // 21: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
+	38,  // 22: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	38,  // 23: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	37,  // 24: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	18,  // 25: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
+	22,  // 26: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
+	21,  // 27: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
+	19,  // 28: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
+	20,  // 29: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
+	19,  // 30: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
+	20,  // 31: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
+	274, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	275, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	17,  // 34: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
+	40,  // 35: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	16,  // 36: shoal.v1.Service.ports:type_name -> shoal.v1.Port
+	43,  // 37: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	17,  // 38: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
+	39,  // 39: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	8,   // 40: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	44,  // 41: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	45,  // 42: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	16,  // 43: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	43,  // 44: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	46,  // 45: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	42,  // 46: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	276, // 47: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	277, // 48: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	2,   // 49: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	42,  // 50: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	49,  // 51: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	50,  // 52: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	50,  // 53: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	83,  // 54: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	85,  // 55: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	278, // 56: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	279, // 57: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	280, // 58: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	1,   // 59: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 60: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	47,  // 61: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	41,  // 62: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	47,  // 63: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	41,  // 64: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	41,  // 65: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	47,  // 66: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	281, // 67: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	17,  // 68: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 69: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 70: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 71: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	41,  // 72: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 73: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 74: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 75: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	47,  // 76: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	47,  // 77: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	46,  // 78: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	46,  // 79: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	47,  // 80: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	47,  // 81: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 82: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	98,  // 83: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 84: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 85: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	47,  // 86: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	79,  // 87: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	63,  // 88: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	65,  // 89: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	87,  // 90: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	89,  // 91: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	47,  // 92: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	282, // 93: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 94: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	47,  // 95: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	48,  // 96: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	283, // 97: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	48,  // 98: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 99: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	49,  // 100: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	48,  // 101: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 102: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	108, // 103: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	143, // 104: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	111, // 105: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	108, // 106: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	111, // 107: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	48,  // 108: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	284, // 109: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	284, // 110: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 111: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 112: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	285, // 113: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 114: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 115: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 116: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 117: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 118: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	57,  // 119: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 120: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 121: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 122: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 123: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	138, // 124: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	286, // 125: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	47,  // 126: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 127: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	41,  // 128: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	48,  // 129: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	49,  // 130: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	19,  // 131: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	143, // 132: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	287, // 133: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	144, // 134: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 135: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	288, // 136: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	291, // 137: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	289, // 138: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 139: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	146, // 140: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	290, // 141: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	292, // 142: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	152, // 143: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	153, // 144: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	154, // 145: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	293, // 146: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	153, // 147: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	152, // 148: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	294, // 149: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	153, // 150: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	295, // 151: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	296, // 152: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	297, // 153: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	167, // 154: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	171, // 155: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	42,  // 156: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	299, // 157: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	171, // 158: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	47,  // 159: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	177, // 160: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 161: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	47,  // 162: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	300, // 163: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	70,  // 164: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	301, // 165: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	302, // 166: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	304, // 167: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	305, // 168: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	306, // 169: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	307, // 170: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	194, // 171: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 172: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	308, // 173: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	45,  // 174: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	309, // 175: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	215, // 176: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	220, // 177: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	220, // 178: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	215, // 179: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	310, // 180: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	311, // 181: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	239, // 182: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	312, // 183: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	313, // 184: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	239, // 185: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	314, // 186: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	48,  // 187: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 188: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 189: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	48,  // 190: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	315, // 191: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	316, // 192: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	45,  // 193: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	42,  // 194: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	298, // 195: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	303, // 196: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	194, // 197: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 198: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	57,  // 199: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	59,  // 200: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	61,  // 201: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	63,  // 202: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	65,  // 203: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	71,  // 204: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	73,  // 205: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	75,  // 206: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	77,  // 207: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	79,  // 208: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	81,  // 209: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	83,  // 210: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	85,  // 211: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	87,  // 212: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	89,  // 213: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	126, // 214: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	128, // 215: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	130, // 216: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	132, // 217: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	134, // 218: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	136, // 219: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	155, // 220: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	157, // 221: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 222: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 223: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 224: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 225: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 226: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 227: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 228: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	139, // 229: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	100, // 230: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	102, // 231: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	104, // 232: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	69,  // 233: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	67,  // 234: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	51,  // 235: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	53,  // 236: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	114, // 237: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	116, // 238: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	118, // 239: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	122, // 240: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 241: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	120, // 242: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	213, // 243: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	109, // 244: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	112, // 245: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	106, // 246: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	124, // 247: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	141, // 248: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	145, // 249: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	148, // 250: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	150, // 251: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	159, // 252: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	90,  // 253: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	92,  // 254: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	94,  // 255: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	96,  // 256: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	55,  // 257: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	216, // 258: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	218, // 259: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	221, // 260: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	223, // 261: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	225, // 262: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	226, // 263: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	228, // 264: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	230, // 265: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	232, // 266: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	234, // 267: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	236, // 268: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	237, // 269: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	180, // 270: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	182, // 271: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	240, // 272: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	242, // 273: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	244, // 274: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	246, // 275: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	248, // 276: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	250, // 277: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	188, // 278: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	189, // 279: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	195, // 280: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	192, // 281: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	211, // 282: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	197, // 283: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	199, // 284: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	201, // 285: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	203, // 286: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	205, // 287: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	207, // 288: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	209, // 289: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	173, // 290: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	175, // 291: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	69,  // 292: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	178, // 293: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	184, // 294: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	186, // 295: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	168, // 296: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	169, // 297: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	165, // 298: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	161, // 299: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	163, // 300: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	263, // 301: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	255, // 302: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	257, // 303: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	259, // 304: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	261, // 305: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	263, // 306: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	253, // 307: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	252, // 308: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	58,  // 309: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	60,  // 310: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	62,  // 311: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	64,  // 312: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	66,  // 313: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	72,  // 314: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	74,  // 315: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	76,  // 316: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	78,  // 317: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	80,  // 318: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	82,  // 319: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	84,  // 320: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	86,  // 321: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	88,  // 322: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	99,  // 323: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	127, // 324: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	129, // 325: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	131, // 326: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	133, // 327: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	135, // 328: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	137, // 329: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	156, // 330: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	158, // 331: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 332: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 333: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 334: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 335: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 336: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 337: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 338: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	140, // 339: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	101, // 340: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	103, // 341: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	105, // 342: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	70,  // 343: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	68,  // 344: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	52,  // 345: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	54,  // 346: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	115, // 347: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	117, // 348: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	119, // 349: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	123, // 350: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 351: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	121, // 352: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	214, // 353: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	110, // 354: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	113, // 355: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	107, // 356: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	125, // 357: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	142, // 358: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	147, // 359: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	149, // 360: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	151, // 361: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	160, // 362: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	91,  // 363: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	93,  // 364: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	95,  // 365: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	97,  // 366: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	56,  // 367: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	217, // 368: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	219, // 369: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	222, // 370: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	224, // 371: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	227, // 372: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	227, // 373: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	229, // 374: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	231, // 375: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	233, // 376: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	235, // 377: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	219, // 378: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	238, // 379: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	181, // 380: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	183, // 381: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	241, // 382: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	243, // 383: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	245, // 384: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	247, // 385: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	249, // 386: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	251, // 387: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	191, // 388: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	190, // 389: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	196, // 390: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	193, // 391: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	212, // 392: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	198, // 393: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	200, // 394: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	202, // 395: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	204, // 396: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	206, // 397: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	208, // 398: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	210, // 399: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	174, // 400: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	176, // 401: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	70,  // 402: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	179, // 403: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	185, // 404: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	187, // 405: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	172, // 406: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	170, // 407: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	166, // 408: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	162, // 409: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	164, // 410: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	264, // 411: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	256, // 412: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	258, // 413: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	260, // 414: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	262, // 415: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	264, // 416: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	254, // 417: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	258, // 418: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	309, // [309:419] is the sub-list for method output_type
+	199, // [199:309] is the sub-list for method input_type
+	199, // [199:199] is the sub-list for extension type_name
+	199, // [199:199] is the sub-list for extension extendee
+	0,   // [0:199] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -20706,15 +22063,15 @@ func file_shoal_v1_shoal_proto_init() {
 	if File_shoal_v1_shoal_proto != nil {
 		return
 	}
-	file_shoal_v1_shoal_proto_msgTypes[26].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[30].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[35].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[45].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[49].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[54].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[53].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[69].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[72].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[88].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[93].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -20722,39 +22079,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[82].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[122].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[168].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[101].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[187].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[171].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[190].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[175].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[194].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[176].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[195].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[279].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[300].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   295,
+			NumMessages:   316,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -96,6 +96,21 @@ const (
 	ControlListVolumesProcedure = "/shoal.v1.Control/ListVolumes"
 	// ControlMoveVolumeProcedure is the fully-qualified name of the Control's MoveVolume RPC.
 	ControlMoveVolumeProcedure = "/shoal.v1.Control/MoveVolume"
+	// ControlListRoutesProcedure is the fully-qualified name of the Control's ListRoutes RPC.
+	ControlListRoutesProcedure = "/shoal.v1.Control/ListRoutes"
+	// ControlRenewRouteProcedure is the fully-qualified name of the Control's RenewRoute RPC.
+	ControlRenewRouteProcedure = "/shoal.v1.Control/RenewRoute"
+	// ControlShowProxyProcedure is the fully-qualified name of the Control's ShowProxy RPC.
+	ControlShowProxyProcedure = "/shoal.v1.Control/ShowProxy"
+	// ControlUpdateProxyProcedure is the fully-qualified name of the Control's UpdateProxy RPC.
+	ControlUpdateProxyProcedure = "/shoal.v1.Control/UpdateProxy"
+	// ControlShowRouteCAProcedure is the fully-qualified name of the Control's ShowRouteCA RPC.
+	ControlShowRouteCAProcedure = "/shoal.v1.Control/ShowRouteCA"
+	// ControlProxyCertificatesProcedure is the fully-qualified name of the Control's ProxyCertificates
+	// RPC.
+	ControlProxyCertificatesProcedure = "/shoal.v1.Control/ProxyCertificates"
+	// ControlProxyChallengesProcedure is the fully-qualified name of the Control's ProxyChallenges RPC.
+	ControlProxyChallengesProcedure = "/shoal.v1.Control/ProxyChallenges"
 	// ControlCheckChangesProcedure is the fully-qualified name of the Control's CheckChanges RPC.
 	ControlCheckChangesProcedure = "/shoal.v1.Control/CheckChanges"
 	// ControlListNodesProcedure is the fully-qualified name of the Control's ListNodes RPC.
@@ -291,6 +306,18 @@ type ControlClient interface {
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
+	// ListRoutes lists the routes of services, with their certificates.
+	ListRoutes(context.Context, *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error)
+	// RenewRoute has a host's certificate ordered now. ListRoutes tells the outcome.
+	RenewRoute(context.Context, *connect.Request[v1.RenewRouteRequest]) (*connect.Response[v1.RenewRouteResponse], error)
+	ShowProxy(context.Context, *connect.Request[v1.ShowProxyRequest]) (*connect.Response[v1.ShowProxyResponse], error)
+	UpdateProxy(context.Context, *connect.Request[v1.UpdateProxyRequest]) (*connect.Response[v1.UpdateProxyResponse], error)
+	// ShowRouteCA returns the certificate of the cluster's CA for routes, which it creates if there is none.
+	ShowRouteCA(context.Context, *connect.Request[v1.ShowRouteCARequest]) (*connect.Response[v1.ShowRouteCAResponse], error)
+	// ProxyCertificates gives a node of the proxy the certificates and keys that have changed.
+	ProxyCertificates(context.Context, *connect.Request[v1.ProxyCertificatesRequest]) (*connect.Response[v1.ProxyCertificatesResponse], error)
+	// ProxyChallenges gives a node of the proxy the answers to the open HTTP-01 challenges.
+	ProxyChallenges(context.Context, *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
@@ -486,6 +513,48 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlMoveVolumeProcedure,
 			connect.WithSchema(controlMethods.ByName("MoveVolume")),
+			connect.WithClientOptions(opts...),
+		),
+		listRoutes: connect.NewClient[v1.ListRoutesRequest, v1.ListRoutesResponse](
+			httpClient,
+			baseURL+ControlListRoutesProcedure,
+			connect.WithSchema(controlMethods.ByName("ListRoutes")),
+			connect.WithClientOptions(opts...),
+		),
+		renewRoute: connect.NewClient[v1.RenewRouteRequest, v1.RenewRouteResponse](
+			httpClient,
+			baseURL+ControlRenewRouteProcedure,
+			connect.WithSchema(controlMethods.ByName("RenewRoute")),
+			connect.WithClientOptions(opts...),
+		),
+		showProxy: connect.NewClient[v1.ShowProxyRequest, v1.ShowProxyResponse](
+			httpClient,
+			baseURL+ControlShowProxyProcedure,
+			connect.WithSchema(controlMethods.ByName("ShowProxy")),
+			connect.WithClientOptions(opts...),
+		),
+		updateProxy: connect.NewClient[v1.UpdateProxyRequest, v1.UpdateProxyResponse](
+			httpClient,
+			baseURL+ControlUpdateProxyProcedure,
+			connect.WithSchema(controlMethods.ByName("UpdateProxy")),
+			connect.WithClientOptions(opts...),
+		),
+		showRouteCA: connect.NewClient[v1.ShowRouteCARequest, v1.ShowRouteCAResponse](
+			httpClient,
+			baseURL+ControlShowRouteCAProcedure,
+			connect.WithSchema(controlMethods.ByName("ShowRouteCA")),
+			connect.WithClientOptions(opts...),
+		),
+		proxyCertificates: connect.NewClient[v1.ProxyCertificatesRequest, v1.ProxyCertificatesResponse](
+			httpClient,
+			baseURL+ControlProxyCertificatesProcedure,
+			connect.WithSchema(controlMethods.ByName("ProxyCertificates")),
+			connect.WithClientOptions(opts...),
+		),
+		proxyChallenges: connect.NewClient[v1.ProxyChallengesRequest, v1.ProxyChallengesResponse](
+			httpClient,
+			baseURL+ControlProxyChallengesProcedure,
+			connect.WithSchema(controlMethods.ByName("ProxyChallenges")),
 			connect.WithClientOptions(opts...),
 		),
 		checkChanges: connect.NewClient[v1.CheckChangesRequest, v1.CheckChangesResponse](
@@ -690,6 +759,13 @@ type controlClient struct {
 	taskBlobs         *connect.Client[v1.TaskBlobsRequest, v1.TaskBlobsResponse]
 	listVolumes       *connect.Client[v1.ListVolumesRequest, v1.ListVolumesResponse]
 	moveVolume        *connect.Client[v1.MoveVolumeRequest, v1.MoveVolumeResponse]
+	listRoutes        *connect.Client[v1.ListRoutesRequest, v1.ListRoutesResponse]
+	renewRoute        *connect.Client[v1.RenewRouteRequest, v1.RenewRouteResponse]
+	showProxy         *connect.Client[v1.ShowProxyRequest, v1.ShowProxyResponse]
+	updateProxy       *connect.Client[v1.UpdateProxyRequest, v1.UpdateProxyResponse]
+	showRouteCA       *connect.Client[v1.ShowRouteCARequest, v1.ShowRouteCAResponse]
+	proxyCertificates *connect.Client[v1.ProxyCertificatesRequest, v1.ProxyCertificatesResponse]
+	proxyChallenges   *connect.Client[v1.ProxyChallengesRequest, v1.ProxyChallengesResponse]
 	checkChanges      *connect.Client[v1.CheckChangesRequest, v1.CheckChangesResponse]
 	listNodes         *connect.Client[v1.ListNodesRequest, v1.ListNodesResponse]
 	updateNode        *connect.Client[v1.UpdateNodeRequest, v1.UpdateNodeResponse]
@@ -834,6 +910,41 @@ func (c *controlClient) ListVolumes(ctx context.Context, req *connect.Request[v1
 // MoveVolume calls shoal.v1.Control.MoveVolume.
 func (c *controlClient) MoveVolume(ctx context.Context, req *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
 	return c.moveVolume.CallUnary(ctx, req)
+}
+
+// ListRoutes calls shoal.v1.Control.ListRoutes.
+func (c *controlClient) ListRoutes(ctx context.Context, req *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error) {
+	return c.listRoutes.CallUnary(ctx, req)
+}
+
+// RenewRoute calls shoal.v1.Control.RenewRoute.
+func (c *controlClient) RenewRoute(ctx context.Context, req *connect.Request[v1.RenewRouteRequest]) (*connect.Response[v1.RenewRouteResponse], error) {
+	return c.renewRoute.CallUnary(ctx, req)
+}
+
+// ShowProxy calls shoal.v1.Control.ShowProxy.
+func (c *controlClient) ShowProxy(ctx context.Context, req *connect.Request[v1.ShowProxyRequest]) (*connect.Response[v1.ShowProxyResponse], error) {
+	return c.showProxy.CallUnary(ctx, req)
+}
+
+// UpdateProxy calls shoal.v1.Control.UpdateProxy.
+func (c *controlClient) UpdateProxy(ctx context.Context, req *connect.Request[v1.UpdateProxyRequest]) (*connect.Response[v1.UpdateProxyResponse], error) {
+	return c.updateProxy.CallUnary(ctx, req)
+}
+
+// ShowRouteCA calls shoal.v1.Control.ShowRouteCA.
+func (c *controlClient) ShowRouteCA(ctx context.Context, req *connect.Request[v1.ShowRouteCARequest]) (*connect.Response[v1.ShowRouteCAResponse], error) {
+	return c.showRouteCA.CallUnary(ctx, req)
+}
+
+// ProxyCertificates calls shoal.v1.Control.ProxyCertificates.
+func (c *controlClient) ProxyCertificates(ctx context.Context, req *connect.Request[v1.ProxyCertificatesRequest]) (*connect.Response[v1.ProxyCertificatesResponse], error) {
+	return c.proxyCertificates.CallUnary(ctx, req)
+}
+
+// ProxyChallenges calls shoal.v1.Control.ProxyChallenges.
+func (c *controlClient) ProxyChallenges(ctx context.Context, req *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error) {
+	return c.proxyChallenges.CallUnary(ctx, req)
 }
 
 // CheckChanges calls shoal.v1.Control.CheckChanges.
@@ -1012,6 +1123,18 @@ type ControlHandler interface {
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
+	// ListRoutes lists the routes of services, with their certificates.
+	ListRoutes(context.Context, *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error)
+	// RenewRoute has a host's certificate ordered now. ListRoutes tells the outcome.
+	RenewRoute(context.Context, *connect.Request[v1.RenewRouteRequest]) (*connect.Response[v1.RenewRouteResponse], error)
+	ShowProxy(context.Context, *connect.Request[v1.ShowProxyRequest]) (*connect.Response[v1.ShowProxyResponse], error)
+	UpdateProxy(context.Context, *connect.Request[v1.UpdateProxyRequest]) (*connect.Response[v1.UpdateProxyResponse], error)
+	// ShowRouteCA returns the certificate of the cluster's CA for routes, which it creates if there is none.
+	ShowRouteCA(context.Context, *connect.Request[v1.ShowRouteCARequest]) (*connect.Response[v1.ShowRouteCAResponse], error)
+	// ProxyCertificates gives a node of the proxy the certificates and keys that have changed.
+	ProxyCertificates(context.Context, *connect.Request[v1.ProxyCertificatesRequest]) (*connect.Response[v1.ProxyCertificatesResponse], error)
+	// ProxyChallenges gives a node of the proxy the answers to the open HTTP-01 challenges.
+	ProxyChallenges(context.Context, *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
@@ -1203,6 +1326,48 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlMoveVolumeProcedure,
 		svc.MoveVolume,
 		connect.WithSchema(controlMethods.ByName("MoveVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListRoutesHandler := connect.NewUnaryHandler(
+		ControlListRoutesProcedure,
+		svc.ListRoutes,
+		connect.WithSchema(controlMethods.ByName("ListRoutes")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRenewRouteHandler := connect.NewUnaryHandler(
+		ControlRenewRouteProcedure,
+		svc.RenewRoute,
+		connect.WithSchema(controlMethods.ByName("RenewRoute")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlShowProxyHandler := connect.NewUnaryHandler(
+		ControlShowProxyProcedure,
+		svc.ShowProxy,
+		connect.WithSchema(controlMethods.ByName("ShowProxy")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlUpdateProxyHandler := connect.NewUnaryHandler(
+		ControlUpdateProxyProcedure,
+		svc.UpdateProxy,
+		connect.WithSchema(controlMethods.ByName("UpdateProxy")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlShowRouteCAHandler := connect.NewUnaryHandler(
+		ControlShowRouteCAProcedure,
+		svc.ShowRouteCA,
+		connect.WithSchema(controlMethods.ByName("ShowRouteCA")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlProxyCertificatesHandler := connect.NewUnaryHandler(
+		ControlProxyCertificatesProcedure,
+		svc.ProxyCertificates,
+		connect.WithSchema(controlMethods.ByName("ProxyCertificates")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlProxyChallengesHandler := connect.NewUnaryHandler(
+		ControlProxyChallengesProcedure,
+		svc.ProxyChallenges,
+		connect.WithSchema(controlMethods.ByName("ProxyChallenges")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlCheckChangesHandler := connect.NewUnaryHandler(
@@ -1427,6 +1592,20 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListVolumesHandler.ServeHTTP(w, r)
 		case ControlMoveVolumeProcedure:
 			controlMoveVolumeHandler.ServeHTTP(w, r)
+		case ControlListRoutesProcedure:
+			controlListRoutesHandler.ServeHTTP(w, r)
+		case ControlRenewRouteProcedure:
+			controlRenewRouteHandler.ServeHTTP(w, r)
+		case ControlShowProxyProcedure:
+			controlShowProxyHandler.ServeHTTP(w, r)
+		case ControlUpdateProxyProcedure:
+			controlUpdateProxyHandler.ServeHTTP(w, r)
+		case ControlShowRouteCAProcedure:
+			controlShowRouteCAHandler.ServeHTTP(w, r)
+		case ControlProxyCertificatesProcedure:
+			controlProxyCertificatesHandler.ServeHTTP(w, r)
+		case ControlProxyChallengesProcedure:
+			controlProxyChallengesHandler.ServeHTTP(w, r)
 		case ControlCheckChangesProcedure:
 			controlCheckChangesHandler.ServeHTTP(w, r)
 		case ControlListNodesProcedure:
@@ -1584,6 +1763,34 @@ func (UnimplementedControlHandler) ListVolumes(context.Context, *connect.Request
 
 func (UnimplementedControlHandler) MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.MoveVolume is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListRoutes(context.Context, *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListRoutes is not implemented"))
+}
+
+func (UnimplementedControlHandler) RenewRoute(context.Context, *connect.Request[v1.RenewRouteRequest]) (*connect.Response[v1.RenewRouteResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RenewRoute is not implemented"))
+}
+
+func (UnimplementedControlHandler) ShowProxy(context.Context, *connect.Request[v1.ShowProxyRequest]) (*connect.Response[v1.ShowProxyResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowProxy is not implemented"))
+}
+
+func (UnimplementedControlHandler) UpdateProxy(context.Context, *connect.Request[v1.UpdateProxyRequest]) (*connect.Response[v1.UpdateProxyResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateProxy is not implemented"))
+}
+
+func (UnimplementedControlHandler) ShowRouteCA(context.Context, *connect.Request[v1.ShowRouteCARequest]) (*connect.Response[v1.ShowRouteCAResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowRouteCA is not implemented"))
+}
+
+func (UnimplementedControlHandler) ProxyCertificates(context.Context, *connect.Request[v1.ProxyCertificatesRequest]) (*connect.Response[v1.ProxyCertificatesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ProxyCertificates is not implemented"))
+}
+
+func (UnimplementedControlHandler) ProxyChallenges(context.Context, *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ProxyChallenges is not implemented"))
 }
 
 func (UnimplementedControlHandler) CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error) {

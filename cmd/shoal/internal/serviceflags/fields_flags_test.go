@@ -29,6 +29,7 @@ const flagsDir = "cmd/shoal/internal/serviceflags"
 // flagSamples has values for the flags that accept neither a plain value nor a word of their help. A sample for NAME
 // is also one for NAME-add.
 var flagSamples = map[string][]string{
+	"route": {"http://a.test/path:7", "b.test:7,secret=pw", "c.test:7,issuer=cluster"},
 	"mount": {
 		"type=bind,source=/from,target=/to,readonly,bind-propagation=rslave,bind-recursive=writable",
 		"source=vol,target=/v,volume-nocopy,volume-driver=local,volume-label=a=b,volume-subpath=sub," +

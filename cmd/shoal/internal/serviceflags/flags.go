@@ -24,6 +24,7 @@ var topics = [][]setting{
 	healthSettings, resourceSettings, imageSettings, containerSettings, mountSettings,
 	{checkTask},
 	secretSettings, networkSettings, portSettings, allowSettings, balanceSettings,
+	routeSettings,
 	replicaSettings, placementSettings, restartSettings, rolloutSettings,
 }
 

@@ -51,6 +51,7 @@ services:
       - {type: tmpfs, target: /t, tmpfs: {size: 1000000, mode: 0700}}
     x-allow-from: [job]
     x-allow-to: [shell]
+    x-routes: ["http://a.test/path:7", "b.test:7,secret=pw", "c.test:7,issuer=cluster"]
     deploy:
       labels: [c=d]
       placement:

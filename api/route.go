@@ -1,0 +1,57 @@
+package api
+
+import (
+	"fmt"
+	"math"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Route returns a route as on the wire.
+func Route(r spec.Route) *shoalv1.Route { return plainRoute(&r) }
+
+// ToRoute is the inverse of Route, for routes that the managers have checked.
+func ToRoute(r *shoalv1.Route) spec.Route { return toPlainRoute(r) }
+
+// Routes returns routes as on the wire.
+func Routes(in []spec.Route) (out []*shoalv1.Route) {
+	for _, r := range in {
+		out = append(out, Route(r))
+	}
+	return out
+}
+
+// ToRoutes is the inverse of Routes.
+func ToRoutes(in []*shoalv1.Route) (out []spec.Route, _ error) {
+	for _, r := range in {
+		if r.GetPort() > math.MaxUint16 {
+			return nil, fmt.Errorf("route %q: port %d is out of range: use 1 to 65535", r.GetHost(), r.GetPort())
+		}
+		out = append(out, ToRoute(r))
+	}
+	return out, nil
+}
+
+// Proxy returns the proxy's settings as on the wire, or nil for the defaults.
+func Proxy(p spec.Proxy) *shoalv1.Proxy {
+	if len(p.Constraints) == 0 && !p.AccessLog {
+		return nil
+	}
+	return &shoalv1.Proxy{Constraints: p.Constraints, AccessLog: p.AccessLog}
+}
+
+// ToProxy is the inverse of Proxy.
+func ToProxy(p *shoalv1.Proxy) spec.Proxy {
+	return spec.Proxy{Constraints: p.GetConstraints(), AccessLog: p.GetAccessLog()}
+}
+
+// Issuer returns an issuer as on the wire.
+func Issuer(i spec.Issuer) *shoalv1.Issuer {
+	return &shoalv1.Issuer{Directory: i.Directory, Email: i.Email, Roots: i.Roots}
+}
+
+// ToIssuer is the inverse of Issuer.
+func ToIssuer(i *shoalv1.Issuer) spec.Issuer {
+	return spec.Issuer{Directory: i.GetDirectory(), Email: i.GetEmail(), Roots: i.GetRoots()}
+}

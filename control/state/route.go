@@ -1,0 +1,270 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// routing indexes the routes of all services, so that a change costs the same however many there are.
+type routing struct {
+	hosts   map[string]*host
+	secrets map[string]map[string]bool // hosts, by the name of the secret with their certificate
+	changes []hostChange               // the newest, oldest first
+	from    uint64                     // changes has all after this index
+}
+
+// host is a name that has routes.
+type host struct {
+	paths   map[string]*service
+	secure  int        // routes with TLS
+	sourced int        // routes that choose the certificate
+	source  spec.Route // one of these
+}
+
+// hostChange says that a host's certificate, or its need for one, may have changed at an index.
+type hostChange struct {
+	index uint64
+	host  string
+}
+
+// maxHostChanges is how many changes are remembered at least. A reader that is further behind reads all hosts.
+const maxHostChanges = 4096
+
+func newRouting() routing {
+	return routing{hosts: map[string]*host{}, secrets: map[string]map[string]bool{}}
+}
+
+func (x *routing) add(v *service, routes []spec.Route) {
+	for _, r := range routes {
+		h := x.hosts[r.Host]
+		if h == nil {
+			h = &host{paths: map[string]*service{}}
+			x.hosts[r.Host] = h
+		}
+		if h.paths[r.Path] = v; !r.HTTP {
+			h.secure++
+		}
+		if r.Source() != "" {
+			h.source, h.sourced = r, h.sourced+1
+		}
+		if r.Secret != "" {
+			if x.secrets[r.Secret] == nil {
+				x.secrets[r.Secret] = map[string]bool{}
+			}
+			x.secrets[r.Secret][r.Host] = true
+		}
+	}
+}
+
+func (x *routing) remove(routes []spec.Route) {
+	for _, r := range routes {
+		h := x.hosts[r.Host]
+		if delete(h.paths, r.Path); len(h.paths) == 0 {
+			delete(x.hosts, r.Host)
+		}
+		if !r.HTTP {
+			h.secure--
+		}
+		if r.Source() == "" {
+			continue
+		}
+		if h.sourced--; h.sourced == 0 {
+			h.source = spec.Route{}
+			if delete(x.secrets[r.Secret], r.Host); len(x.secrets[r.Secret]) == 0 {
+				delete(x.secrets, r.Secret)
+			}
+		}
+	}
+}
+
+// conflict returns why routes can't be added to the index.
+func (x *routing) conflict(routes []spec.Route) error {
+	for _, r := range routes {
+		h := x.hosts[r.Host]
+		switch {
+		case h == nil:
+		case h.paths[r.Path] != nil:
+			return failf(ErrInUse, "route %s belongs to service %s: use another host or path, or remove it there with "+
+				"'shoal svc update --route-rm %[1]s %[2]s'", r.Name(), h.paths[r.Path].Spec.Name)
+		case h.sourced > 0 && r.Source() != "" && r.Source() != h.source.Source():
+			return failf(ErrInUse, "host %s has %s in another service, and a host has one certificate: leave out %s",
+				r.Host, h.source.Source(), r.Source())
+		}
+	}
+	return nil
+}
+
+// routeNetwork checks the routes of sp, and returns the network by which the proxy reaches the service.
+// It is the one that published ports lead to, or "" without routes.
+func (s *State) routeNetwork(id string, sp spec.ServiceSpec) (string, error) {
+	if len(sp.Routes) == 0 {
+		return "", nil
+	}
+	for _, a := range sp.Networks {
+		if n := s.networks[a.Network]; n.Driver == spec.DriverOverlay && !n.Internal {
+			return n.ID, s.checkRoutes(id, sp)
+		}
+	}
+	return "", failf(ErrInvalid, "service %s: routes need an overlay network that isn't internal: add one with --network",
+		sp.Name)
+}
+
+// checkRoutes returns why the service of an ID, which may be new, can't have the routes of sp.
+func (s *State) checkRoutes(id string, sp spec.ServiceSpec) error {
+	var old []spec.Route
+	if v := s.services[id]; v != nil {
+		old = v.Spec.Routes
+	}
+	if slices.Equal(old, sp.Routes) {
+		return nil
+	}
+	if len(s.routing.hosts) == 0 { // otherwise nothing else has these ports
+		if err := s.checkProxyPorts(id); err != nil {
+			return fmt.Errorf("service %s: %w", sp.Name, err)
+		}
+	}
+	for _, r := range sp.Routes {
+		if r.Secret != "" && s.routing.secrets[r.Secret] == nil && s.secretNamed(r.Secret) == nil {
+			return fmt.Errorf("service %s: route %s: %w", sp.Name, r.Name(), &NotFoundError{"secret", r.Secret})
+		}
+	}
+	s.routing.remove(old)
+	defer s.routing.add(s.services[id], old)
+	if err := s.routing.conflict(sp.Routes); err != nil {
+		return fmt.Errorf("service %s: %w", sp.Name, err)
+	}
+	return nil
+}
+
+// checkProxyPorts returns what keeps the proxy from its ports, except for the service self.
+func (s *State) checkProxyPorts(self string) error {
+	for _, number := range []uint16{spec.HTTPPort, spec.HTTPSPort} {
+		p := spec.Port{Published: number, Protocol: spec.TCP, Mode: spec.PortIngress}
+		if owner := s.portOwner(p, self, nil); owner != "" {
+			return failf(ErrInUse, "routes need port %d/tcp, which is %s: free that port first", number, owner)
+		}
+	}
+	return nil
+}
+
+// routeOwner describes the routes that need a port, except for those of the service self, or returns "".
+func (s *State) routeOwner(p spec.Port, self string) string {
+	if !p.TakenByRoutes() {
+		return ""
+	}
+	var first *service
+	for _, h := range s.routing.hosts {
+		for _, v := range h.paths {
+			if v.ID != self && (first == nil || v.Spec.Name < first.Spec.Name) {
+				first = v
+			}
+		}
+	}
+	if first == nil {
+		return ""
+	}
+	return "used by the routes of service " + first.Spec.Name
+}
+
+// reroute replaces a service's routes in the index.
+func (s *State) reroute(v *service, old, routes []spec.Route) {
+	if slices.Equal(old, routes) {
+		return
+	}
+	before := map[string]Host{}
+	for _, r := range slices.Concat(old, routes) {
+		before[r.Host] = s.Host(r.Host)
+	}
+	s.routing.remove(old)
+	s.routing.add(v, routes)
+	s.changed = s.index
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if was, is := before[name], s.Host(name); was.Secure != is.Secure || was.Secret != is.Secret || was.Issuer != is.Issuer {
+			s.resume(is)
+			s.hostChanged(name)
+		}
+	}
+	s.routeEvents("remove", v, old, routes)
+	s.routeEvents("create", v, routes, old)
+}
+
+// routeEvents notes an event for each of routes that isn't among except.
+func (s *State) routeEvents(action string, v *service, routes, except []spec.Route) {
+	skip := make(map[spec.Route]bool, len(except))
+	for _, r := range except {
+		skip[r] = true
+	}
+	for _, r := range routes {
+		if !skip[r] {
+			s.event("route", action, r.Name(), r.Name(), "service", v.Spec.Name, "route", r.String())
+		}
+	}
+}
+
+func (s *State) hostChanged(name string) {
+	x := &s.routing
+	if len(x.changes) >= 2*maxHostChanges {
+		x.from = x.changes[maxHostChanges-1].index
+		x.changes = slices.Delete(x.changes, 0, maxHostChanges)
+	}
+	x.changes = append(x.changes, hostChange{s.index, name})
+}
+
+// HostsSince returns the sorted hosts whose Host may have changed after an index.
+// For index 0, and for one that is too old, it returns all that have routes or a certificate, and true.
+func (s *State) HostsSince(index uint64) (hosts []string, all bool) {
+	x := &s.routing
+	if all = index == 0 || index < x.from || index > s.index; all {
+		hosts = slices.AppendSeq(slices.Collect(maps.Keys(x.hosts)), maps.Keys(s.certificates.hosts))
+	}
+	for i := len(x.changes) - 1; !all && i >= 0 && x.changes[i].index > index; i-- {
+		hosts = append(hosts, x.changes[i].host)
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts), all
+}
+
+// HasRoutes reports whether any service has a route.
+func (s *State) HasRoutes() bool { return len(s.routing.hosts) > 0 }
+
+// ServicesOfHost returns the services that have routes for a host, by name.
+func (s *State) ServicesOfHost(name string) (out []spec.Service) {
+	h := s.routing.hosts[name]
+	if h == nil {
+		return nil
+	}
+	byName := map[string]*service{}
+	for _, v := range h.paths {
+		byName[v.Spec.Name] = v
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		out = append(out, byName[name].Service)
+	}
+	return out
+}
+
+// HostsOfSecret returns the sorted hosts whose certificate is in the secret of a name.
+func (s *State) HostsOfSecret(name string) []string {
+	return slices.Sorted(maps.Keys(s.routing.secrets[name]))
+}
+
+// secretNamed returns the current version of a secret, or nil.
+func (s *State) secretNamed(name string) *spec.Blob {
+	for _, b := range s.blobs {
+		if b.Kind == spec.KindSecret && b.Name == name && !b.Superseded {
+			return b
+		}
+	}
+	return nil
+}
+
+// hostsOfBlob returns the hosts whose certificate is in a version of a secret or config.
+func (s *State) hostsOfBlob(b *spec.Blob) []string {
+	if b.Kind != spec.KindSecret || b.Superseded {
+		return nil
+	}
+	return s.HostsOfSecret(b.Name)
+}

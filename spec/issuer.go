@@ -1,0 +1,112 @@
+package spec
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/mail"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Issuers that have a name.
+const (
+	// IssuerCluster is the cluster's own CA for routes.
+	IssuerCluster = "cluster"
+	// LetsEncrypt is the ACME directory of Let's Encrypt.
+	LetsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
+)
+
+// Limits of an Issuer, in bytes.
+const (
+	maxDirectory = 1024
+	maxEmail     = 254
+	maxRoots     = 512 << 10
+)
+
+// Issuer says where the managers get the certificates of routes.
+type Issuer struct {
+	// Directory is the URL of an ACME directory, or IssuerCluster; empty: the default of the leader's agent.
+	Directory string `json:"directory,omitempty" level:"11"`
+	Email     string `json:"email,omitempty" level:"11"` // of the ACME account
+	// Roots are the PEM certificates by which the directory's server is trusted; empty: the system's.
+	Roots string `json:"roots,omitempty" level:"11"`
+}
+
+// ParseIssuer returns the Directory that a word or a URL stands for.
+func ParseIssuer(text string) (string, error) {
+	switch text = strings.TrimSpace(text); strings.ToLower(text) {
+	case "default":
+		return "", nil
+	case IssuerCluster:
+		return IssuerCluster, nil
+	case "letsencrypt":
+		return LetsEncrypt, nil
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || len(text) > maxDirectory {
+		return "", fmt.Errorf("issuer %q: use letsencrypt, cluster, default, or the https:// URL of an ACME directory", text)
+	}
+	u.Host = strings.ToLower(u.Host)
+	return u.String(), nil
+}
+
+// Validate reports the first thing wrong.
+func (i Issuer) Validate() error {
+	if i.Directory != "" {
+		if is, err := ParseIssuer(i.Directory); err != nil || is != i.Directory {
+			return cmp.Or(err, fmt.Errorf("issuer %q: write it as %q", i.Directory, is))
+		}
+	}
+	if a, err := mail.ParseAddress(i.Email); i.Email != "" && (err != nil || a.Address != i.Email || len(i.Email) > maxEmail) {
+		return fmt.Errorf("e-mail address %q is not valid: use one like admin@example.com", i.Email)
+	}
+	switch {
+	case i.Roots == "":
+	case i.Directory == "" || i.Directory == IssuerCluster:
+		return errors.New("a CA file is for the server of an ACME directory: give its URL as the issuer, too")
+	case len(i.Roots) > maxRoots:
+		return fmt.Errorf("the CA file has %d bytes: use %d at most", len(i.Roots), maxRoots)
+	case strings.Contains(i.Roots, "PRIVATE KEY"):
+		return errors.New("the CA file contains a private key: give only certificates")
+	case !x509.NewCertPool().AppendCertsFromPEM([]byte(i.Roots)):
+		return errors.New("the CA file has no certificate in PEM form")
+	}
+	return nil
+}
+
+// For returns the directory that issues a host's certificate, or IssuerCluster.
+// A public CA gets no order for a name that it can't issue.
+func (i Issuer) For(host string) string {
+	if i.Directory == "" || PrivateHost(host) && !i.private() {
+		return IssuerCluster
+	}
+	return i.Directory
+}
+
+// private reports whether the directory is the user's own, which may issue any name.
+func (i Issuer) private() bool {
+	u, err := url.Parse(i.Directory)
+	if err != nil {
+		return false
+	}
+	_, err = netip.ParseAddr(u.Hostname())
+	return i.Roots != "" || err == nil || PrivateHost(u.Hostname())
+}
+
+// privateDomains are reserved, or in common private use, so nobody can prove to a public CA that they own them.
+var privateDomains = []string{
+	"localhost", "localdomain", "local", "internal", "intranet", "private", "corp", "home", "lan", "arpa", "alt",
+	"onion", "test", "invalid", "example", "example.com", "example.net", "example.org",
+}
+
+// PrivateHost reports whether public CAs refuse certificates for a host.
+func PrivateHost(host string) bool {
+	host = strings.TrimPrefix(host, "*.")
+	return !strings.Contains(host, ".") || slices.ContainsFunc(privateDomains, func(domain string) bool {
+		return host == domain || strings.HasSuffix(host, "."+domain)
+	})
+}

@@ -1,0 +1,248 @@
+package spec
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/net/idna"
+)
+
+// The TCP ports at which the proxy serves routes.
+const (
+	HTTPPort  = 80
+	HTTPSPort = 443
+)
+
+// Limits of routes.
+const (
+	MaxRoutes    = 10000 // of one service
+	MaxRoutePath = 1024  // bytes
+)
+
+// Route sends the HTTP requests for a host and a path to a port of a service's replicas.
+type Route struct {
+	// Host is in lower case and punycode, without a final dot. It may begin with "*.", which stands for one label.
+	Host string `json:"host,omitempty" level:"11"`
+	// Path is a prefix of whole segments, decoded, without a final slash; empty: all paths.
+	Path string `json:"path,omitempty" level:"11"`
+	Port uint16 `json:"port,omitempty" level:"11"` // in the task
+	HTTP bool   `json:"http,omitempty" level:"11"` // served without TLS
+	// Secret names the secret with the host's certificate and key; empty: the managers get one.
+	Secret string `json:"secret,omitempty" level:"11"`
+	// Issuer is IssuerCluster, or empty for the issuer of the cluster's settings.
+	Issuer string `json:"issuer,omitempty" level:"11"`
+}
+
+// Name returns the host and the path, which identify a route in the cluster.
+func (r Route) Name() string { return r.Host + r.Path }
+
+// Wildcard reports whether the host stands for all names one label below a domain.
+func (r Route) Wildcard() bool { return strings.HasPrefix(r.Host, "*.") }
+
+// URL returns where clients reach the route.
+func (r Route) URL() string {
+	if r.HTTP {
+		return "http://" + r.Name()
+	}
+	return "https://" + r.Name()
+}
+
+// String returns the route as ParseRoute reads it.
+func (r Route) String() string {
+	text := fmt.Sprintf("%s:%d", r.Name(), r.Port)
+	if r.HTTP {
+		text = "http://" + text
+	}
+	if source := r.Source(); source != "" {
+		text += "," + source
+	}
+	return text
+}
+
+// Source returns the option that chooses the route's certificate, or "" if it has none.
+func (r Route) Source() string {
+	switch {
+	case r.Secret != "":
+		return "secret=" + r.Secret
+	case r.Issuer != "":
+		return "issuer=" + r.Issuer
+	}
+	return ""
+}
+
+// ParseRoute reads [http://]HOST[/PATH]:PORT, which ",secret=NAME" or ",issuer=cluster" may follow.
+func ParseRoute(text string) (Route, error) {
+	r, err := parseRoute(text)
+	if err == nil && r.Port == 0 {
+		err = errors.New("the service's port is missing: use [http://]HOST[/PATH]:PORT, like shop.example.com:8000")
+	}
+	if err != nil {
+		return Route{}, fmt.Errorf("route %q: %w", text, err)
+	}
+	return r, nil
+}
+
+// ParseRouteName reads what ParseRoute reads, with or without the port, to name an existing route.
+func ParseRouteName(text string) (Route, error) {
+	r, err := parseRoute(text)
+	if err != nil {
+		return Route{}, fmt.Errorf("route %q: %w", text, err)
+	}
+	return r, nil
+}
+
+// finalPort matches a text that ends with a port.
+var finalPort = regexp.MustCompile(`(?s)^(.*):([-+]?[0-9]*)$`)
+
+func parseRoute(text string) (r Route, err error) {
+	options := strings.Split(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), ",")
+	rest := options[0]
+	if scheme, after, ok := strings.Cut(rest, "://"); ok {
+		if r.HTTP, rest = strings.EqualFold(scheme, "http"), after; !r.HTTP && !strings.EqualFold(scheme, "https") {
+			return r, fmt.Errorf("scheme %q is not supported: use http://, or none for HTTPS", scheme)
+		}
+	}
+	if m := finalPort.FindStringSubmatch(rest); m != nil {
+		port, err := strconv.ParseUint(m[2], 10, 16)
+		if err != nil || port == 0 {
+			return r, fmt.Errorf("port %q is out of range: use 1 to 65535", m[2])
+		}
+		rest, r.Port = m[1], uint16(port)
+	}
+	host, path, _ := strings.Cut(rest, "/")
+	if strings.Contains(host, ":") {
+		return r, errors.New("give one port, the service's, at the end: use HOST[/PATH]:PORT, like example.com/api:8000")
+	}
+	if r.Path, err = url.PathUnescape("/" + path); err != nil {
+		return r, fmt.Errorf("path: %w", err)
+	}
+	r.Host = host
+	for _, option := range options[1:] {
+		key, value, _ := strings.Cut(strings.TrimSpace(option), "=")
+		field := map[string]*string{"secret": &r.Secret, "issuer": &r.Issuer}[strings.ToLower(key)]
+		if field == nil || value == "" || *field != "" {
+			return r, fmt.Errorf("option %q is unknown, empty or repeated: use secret=NAME or issuer=cluster, "+
+				"and give each route on its own", option)
+		}
+		*field = value
+	}
+	return r.Canonical()
+}
+
+// hostProfile maps names as browsers do.
+var hostProfile = idna.New(idna.MapForLookup(), idna.BidiRule(), idna.CheckHyphens(false))
+
+// Canonical returns the route in the one spelling that is stored, and checks all of it but the port.
+func (r Route) Canonical() (Route, error) {
+	domain, wildcard := strings.CutPrefix(r.Host, "*.")
+	if len(domain) > 4*maxHost {
+		return r, badHost(r.Host[:maxHost] + "…")
+	}
+	ascii, err := hostProfile.ToASCII(domain)
+	if err != nil || !utf8.ValidString(domain) {
+		return r, badHost(r.Host)
+	}
+	if r.Host = strings.TrimSuffix(ascii, "."); wildcard {
+		r.Host = "*." + r.Host
+	}
+	r.Path, r.Issuer = strings.TrimSuffix(r.Path, "/"), strings.ToLower(r.Issuer)
+	return r, r.validateName()
+}
+
+// maxHost is the length of the longest name in DNS.
+const maxHost = 253
+
+var (
+	hostPattern = regexp.MustCompile(`^(\*\.)?([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+	numericEnd  = regexp.MustCompile(`(^|\.)[0-9]+$`)
+)
+
+func badHost(host string) error {
+	return fmt.Errorf("host %q is not a valid name: use labels of 1 to 63 letters, digits and inner hyphens, "+
+		"up to %d characters in all, like shop.example.com or *.example.com", host, maxHost)
+}
+
+// validateName checks all but the port. It uses no tables that may differ between managers.
+func (r Route) validateName() error {
+	switch {
+	case len(r.Host) > maxHost || !hostPattern.MatchString(r.Host):
+		return badHost(r.Host)
+	case numericEnd.MatchString(r.Host):
+		return fmt.Errorf("host %s is an address, and routes go by name: use a name, or publish a port", r.Host)
+	case r.Issuer != "" && r.Issuer != IssuerCluster:
+		return fmt.Errorf("issuer %q is unknown: use issuer=cluster, or set another with 'shoal route config'", r.Issuer)
+	case r.Secret != "" && r.Issuer != "":
+		return errors.New("secret and issuer both choose the certificate: use one of them")
+	case r.HTTP && r.Source() != "":
+		return fmt.Errorf("a route with http:// has no certificate: leave out http:// or %s", r.Source())
+	}
+	return validateRoutePath(r.Path)
+}
+
+func validateRoutePath(path string) error {
+	segments := strings.Split(path, "/")
+	unusable := func(c rune) bool {
+		return c == utf8.RuneError || unicode.IsControl(c) || unicode.IsSpace(c) || strings.ContainsRune(`?#*%,\`, c)
+	}
+	switch {
+	case len(path) > MaxRoutePath:
+		return fmt.Errorf("the path has %d bytes: use %d at most", len(path), MaxRoutePath)
+	case strings.ContainsFunc(path, unusable):
+		return fmt.Errorf(`path %q has a space or one of ?#*%%,\: use a plain prefix like /api, which covers /api/…`, path)
+	case segments[0] != "" || slices.ContainsFunc(segments[1:], func(s string) bool { return s == "" || s == "." || s == ".." }):
+		return fmt.Errorf("path %q has an empty segment or one of dots, or lacks its first slash: use one like /api/v1", path)
+	}
+	return nil
+}
+
+// Validate reports the first thing wrong with a route as it is stored.
+func (r Route) Validate() error {
+	err := r.validateName()
+	if err == nil && r.Port == 0 {
+		err = errors.New("the service's port is missing: use 1 to 65535")
+	}
+	if err != nil {
+		return fmt.Errorf("route %q: %w", r.Name(), err)
+	}
+	return nil
+}
+
+// TakenByRoutes reports whether the proxy needs the port's number in a cluster with routes.
+func (p Port) TakenByRoutes() bool {
+	return p.Protocol == TCP && (p.Published == HTTPPort || p.Published == HTTPSPort)
+}
+
+func (s ServiceSpec) validateRoutes() error {
+	if len(s.Routes) == 0 {
+		return nil
+	}
+	if len(s.Routes) > MaxRoutes {
+		return fmt.Errorf("%d routes are too many: use %d at most", len(s.Routes), MaxRoutes)
+	}
+	seen, sources := map[string]bool{}, map[string]string{}
+	for _, r := range s.Routes {
+		if err := r.Validate(); err != nil {
+			return err
+		}
+		if seen[r.Name()] {
+			return fmt.Errorf("route %s is given twice: a host and a path lead to one port", r.Name())
+		}
+		if was, is := sources[r.Host], r.Source(); was != "" && is != "" && was != is {
+			return fmt.Errorf("host %s has both %s and %s: a host has one certificate", r.Host, was, is)
+		}
+		seen[r.Name()], sources[r.Host] = true, cmp.Or(sources[r.Host], r.Source())
+	}
+	if i := slices.IndexFunc(s.Ports, Port.TakenByRoutes); i >= 0 {
+		return fmt.Errorf("port %d/tcp can't be published beside routes, which use ports 80 and 443: choose another",
+			s.Ports[i].Published)
+	}
+	return nil
+}
