@@ -33,6 +33,7 @@ func plainServiceSpec(in *spec.ServiceSpec) *shoalv1.ServiceSpec {
 		AllowTo:          in.AllowTo,
 		Attach:           in.Attach,
 		OnMissingVolume:  in.OnMissingVolume,
+		Egress:           in.Egress,
 	}
 }
 
@@ -60,6 +61,7 @@ func toPlainServiceSpec(in *shoalv1.ServiceSpec) spec.ServiceSpec {
 		AllowTo:          in.GetAllowTo(),
 		Attach:           in.GetAttach(),
 		OnMissingVolume:  in.GetOnMissingVolume(),
+		Egress:           in.GetEgress(),
 	}
 }
 
@@ -359,6 +361,7 @@ func plainPort(in *spec.Port) *shoalv1.Port {
 		Protocol:  in.Protocol,
 		Mode:      in.Mode,
 		Nat:       in.NAT,
+		Floating:  in.Floating,
 	}
 }
 
@@ -370,6 +373,7 @@ func toPlainPort(in *shoalv1.Port) spec.Port {
 		Protocol:  in.GetProtocol(),
 		Mode:      in.GetMode(),
 		NAT:       in.GetNat(),
+		Floating:  in.GetFloating(),
 	}
 }
 

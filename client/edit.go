@@ -191,7 +191,9 @@ func WithoutPorts(svc *shoalv1.Service, rm []string) ([]*shoalv1.Port, error) {
 			if p.Published == 0 && !slices.ContainsFunc(left, is) {
 				is = func(w *shoalv1.Port) bool { return numbers[w] == uint32(p.Target) && w.Protocol == p.Protocol }
 			}
-			left = slices.DeleteFunc(left, is)
+			left = slices.DeleteFunc(left, func(w *shoalv1.Port) bool {
+				return is(w) && (p.Floating == "" || w.GetFloating() == p.Floating)
+			})
 		}
 	}
 	return left, nil

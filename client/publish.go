@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"net/netip"
 	"strconv"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 // [ADDRESS:][PUBLISHED:]TARGET[/PROTOCOL], with ranges (of one length, or
 // several published ports for one target, as Swarm has it), or its long form
 // published=…,target=…,protocol=…,mode=…, to which nat=true and addr=… are ours.
+// An address is an IP address, or the name of a floating address.
 func ParsePublish(s, mode string) ([]spec.Port, error) {
 	if strings.Contains(s, "=") {
 		return parsePublishLong(s, mode)
@@ -31,12 +33,11 @@ func ParsePublish(s, mode string) ([]spec.Port, error) {
 		if i := strings.LastIndex(published, ":"); i >= 0 {
 			host := published[:i]
 			published = published[i+1:]
-			a, err := spec.ParseAddr(host)
-			if err != nil {
+			if err := publishAt(&p, host); err != nil {
 				return bad("%q is not an address of the node: want [ADDRESS:][PUBLISHED:]TARGET[/PROTOCOL]", host)
 			}
-			if !a.IsUnspecified() {
-				p.Addr = a
+			if p.Addr.IsUnspecified() {
+				p.Addr = netip.Addr{}
 			}
 		}
 	}
@@ -77,6 +78,14 @@ func ParsePublish(s, mode string) ([]spec.Port, error) {
 	return out, nil
 }
 
+// publishAt limits a port to an IP address, or to the floating address of a name.
+func publishAt(p *spec.Port, where string) (err error) {
+	if p.Addr, err = spec.ParseAddr(where); err != nil && spec.ValidateAddressName(where) == nil {
+		p.Floating, err = where, nil
+	}
+	return err
+}
+
 func portRange(s string) (lo, hi int, err error) {
 	a, b, isRange := strings.Cut(s, "-")
 	if !isRange {
@@ -101,8 +110,8 @@ func portRange(s string) (lo, hi int, err error) {
 func parsePublishLong(s, mode string) ([]spec.Port, error) {
 	p := spec.Port{Protocol: spec.TCP, Mode: mode}
 	for _, kv := range strings.Split(s, ",") {
-		k, v, _ := strings.Cut(strings.TrimSpace(kv), "=")
-		v = strings.ToLower(v) // as Docker does
+		k, given, _ := strings.Cut(strings.TrimSpace(kv), "=")
+		v := strings.ToLower(given) // as Docker does
 		var err error
 		switch strings.ToLower(k) {
 		case "published":
@@ -118,7 +127,7 @@ func parsePublishLong(s, mode string) ([]spec.Port, error) {
 		case "mode":
 			p.Mode = v
 		case "addr", "host_ip":
-			p.Addr, err = spec.ParseAddr(v)
+			err = publishAt(&p, given)
 		case "nat":
 			p.NAT, err = strconv.ParseBool(v)
 		default:

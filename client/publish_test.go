@@ -14,6 +14,8 @@ func TestParsePublish(t *testing.T) {
 		return spec.Port{Published: published, Target: target, Protocol: protocol, Mode: spec.PortIngress}
 	}
 	at := func(p spec.Port, addr string) spec.Port { p.Addr = netip.MustParseAddr(addr); return p }
+	floating := port(443, 8443, "tcp")
+	floating.Floating = "public"
 	long := port(8080, 80, "udp")
 	long.Mode, long.NAT = spec.PortHost, true
 	for _, k := range []struct {
@@ -44,7 +46,11 @@ func TestParsePublish(t *testing.T) {
 		{"8000:80-81", nil, "different length"},
 		{"1-20000:80", nil, "20000 ports are too many"},
 		{"8002-8000:80-82", nil, "ends before it begins"},
-		{"host:8080:80", nil, `"host" is not an address`},
+		{"localhost:8080:80", nil, `"localhost" is not an address`},
+		{"192.0.2:8080:80", nil, `"192.0.2" is not an address`},
+		{"public:443:8443", []spec.Port{floating}, ""},
+		{"published=443,target=8443,addr=public", []spec.Port{floating}, ""},
+		{"published=443,target=8443,addr=public,mode=host", nil, "in mode ingress or local"},
 		{"published=8080,target=80,mode=mesh", nil, `mode "mesh" is unknown`},
 		{"published=8080,to=80", nil, `key "to" is unknown`},
 		{"published=x,target=80", nil, `published can't be "x"`},

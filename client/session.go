@@ -167,6 +167,12 @@ func settled(req any) (made connect.AnyResponse, code connect.Code) {
 		if spec.IsID(r.Ref) {
 			return connect.NewResponse(&shoalv1.RemoveNetworkResponse{}), connect.CodeNotFound
 		}
+	case *shoalv1.MoveAddressRequest:
+		return connect.NewResponse(&shoalv1.MoveAddressResponse{}), 0
+	case *shoalv1.RemoveAddressRequest:
+		if spec.IsID(r.GetRef()) {
+			return connect.NewResponse(&shoalv1.RemoveAddressResponse{}), connect.CodeNotFound
+		}
 	case *shoalv1.RemoveNodeRequest:
 		if spec.IsID(r.Ref) {
 			return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), connect.CodeNotFound

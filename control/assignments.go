@@ -149,6 +149,9 @@ func assignment(a state.Delta) *shoalv1.AssignmentsResponse {
 	for _, n := range a.Networks {
 		out.Networks = append(out.Networks, api.Network(n))
 	}
+	for _, v := range a.Addresses {
+		out.Addresses = append(out.Addresses, api.Address(v))
+	}
 	for _, v := range a.Services {
 		out.Services = append(out.Services, api.Service(v, 0))
 	}

@@ -126,6 +126,7 @@ type Manager struct {
 	images     map[string]heldImages                     // by node; nil: this manager does not lead
 	attaching  attaching                                 // has its own lock
 	moving     moveProgress                              // has its own lock
+	holdings   holdings                                  // has its own lock
 	reports    *budgets                                  // nil: it has never led
 	halting    map[string]bool                           // by node: its machine goes down
 	wakeNodes  chan struct{}                             // size 1
@@ -376,6 +377,7 @@ func (m *Manager) lead(ctx context.Context) {
 	m.reports, m.halting = &budgets{}, nil
 	m.findings = map[string]map[string]*shoalv1.Finding{}
 	m.mu.Unlock()
+	m.holdings.forget()
 	m.log.Info("became leader")
 	defer func() {
 		m.mu.Lock()

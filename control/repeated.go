@@ -37,6 +37,8 @@ func creationOf(c state.Command) (_ creation, ok bool) {
 		return creation{c.CreateService.ID, c.CreateService.Spec.Name}, true
 	case c.CreateTask != nil:
 		return creation{c.CreateTask.ID, c.CreateTask.Name}, true
+	case c.ChangeAddress != nil && c.ChangeAddress.Create != nil:
+		return creation{c.ChangeAddress.Create.ID, c.ChangeAddress.Create.Name}, true
 	case c.CreateBlob != nil:
 		return creation{c.CreateBlob.Blob.ID, c.CreateBlob.Blob.Name}, true
 	}

@@ -601,6 +601,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.follows(r.Node, r.Applied)
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
+	s.m.hearAddresses(known, r.GetAddresses())
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)
 	s.m.runs(r.Node, int(r.Level))

@@ -22,6 +22,8 @@ type Assignment struct {
 	Hosts map[string][]string `json:"hosts,omitempty"`
 	// Proxy has the cluster's settings for the proxy that serves routes.
 	Proxy spec.Proxy `json:"proxy,omitzero"`
+	// Addresses are all floating addresses of the cluster, by ID.
+	Addresses []spec.Address `json:"addresses,omitempty"`
 	// told identifies the last complete assignment, to which this one adds changes; nil: read
 	// from disk. Between two complete assignments, equal Versions mean equal content.
 	told *uint64

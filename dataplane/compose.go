@@ -120,7 +120,7 @@ func compose(in inputs) *spec.View {
 		}
 	}
 	if in.assigned != nil {
-		v.Level = in.assigned.Level
+		v.Level, v.Addresses = in.assigned.Level, in.assigned.Addresses
 		for i := range in.assigned.Tasks {
 			t := &in.assigned.Tasks[i]
 			if t.Node == in.self && t.Live() {

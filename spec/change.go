@@ -14,9 +14,9 @@ type Change uint
 // Parts of a View.
 const (
 	ChangedSelf      Change = 1 << iota // Self, Instance, Complete, Underlay or Encryption
-	ChangedPeers                        // or Agents, Entries, Labels or Holders
+	ChangedPeers                        // or Agents, Entries, Labels, Holders or Addresses
 	ChangedNetworks                     // which there are, or a Version
-	ChangedServices                     // which there are, or a Version
+	ChangedServices                     // which there are, or a Version; or Addresses
 	ChangedEndpoints                    // but for their State; or Away
 	ChangedStates                       // of endpoints
 	ChangedDrains                       // which endpoints drain
@@ -47,6 +47,9 @@ func (v *View) Changes(was *View) Change {
 	if !equal(v.Networks, was.Networks, func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }) {
 		c |= ChangedNetworks
 	}
+	if !v.sameAddresses(was) {
+		c |= ChangedPeers | ChangedServices
+	}
 	if !equal(v.Services, was.Services, func(a, b *Service) bool { return a.ID == b.ID && a.Version == b.Version }) {
 		c |= ChangedServices
 	}
@@ -68,6 +71,10 @@ func (v *View) Changes(was *View) Change {
 		c |= ChangedSandboxes
 	}
 	return c
+}
+
+func (v *View) sameAddresses(was *View) bool {
+	return equal(v.Addresses, was.Addresses, func(a, b *Address) bool { return a.ID == b.ID && a.Version == b.Version })
 }
 
 // ChangedOn returns the IDs of the networks on which two Views differ: in the network itself, its
@@ -102,7 +109,7 @@ func (v *View) ChangedOn(was *View) map[string]bool {
 			networks[id] = true
 		}
 	}
-	if nodes[v.Self] || !slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) {
+	if nodes[v.Self] || !slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !v.sameAddresses(was) {
 		for _, n := range v.Networks {
 			networks[n.ID] = true
 		}

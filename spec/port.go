@@ -38,6 +38,8 @@ type Port struct {
 	Addr      netip.Addr `json:"addr,omitzero"` // only this address of the node; zero: all
 	// NAT lets servers see the node instead of the client.
 	NAT bool `json:"nat,omitempty"`
+	// Floating is the name of the only floating address that has the port; empty: see Addr.
+	Floating string `json:"floating,omitempty" level:"11"`
 }
 
 // String is the port as "docker ps" shows it: "127.0.0.1:8080->80/tcp".
@@ -46,7 +48,7 @@ func (p Port) String() string {
 	if p.Addr.IsValid() {
 		host = netip.AddrPortFrom(p.Addr, p.Published).String()
 	} else {
-		host = fmt.Sprintf("*:%d", p.Published)
+		host = fmt.Sprintf("%s:%d", cmp.Or(p.Floating, "*"), p.Published)
 	}
 	s := fmt.Sprintf("%s->%d/%s", host, p.Target, p.Protocol)
 	if p.Mode != PortIngress {
@@ -58,8 +60,11 @@ func (p Port) String() string {
 // Clashes tells whether p and o can't both be published on one node.
 func (p Port) Clashes(o Port) bool {
 	return p.Published != 0 && p.Published == o.Published && p.Protocol == o.Protocol &&
-		(!p.Addr.IsValid() || !o.Addr.IsValid() || p.Addr == o.Addr)
+		(p.everywhere() || o.everywhere() || p.Addr == o.Addr && p.Floating == o.Floating)
 }
+
+// everywhere reports whether the port is published on all addresses.
+func (p Port) everywhere() bool { return !p.Addr.IsValid() && p.Floating == "" }
 
 // Validate reports the first thing wrong.
 func (p Port) Validate() error {
@@ -76,6 +81,13 @@ func (p Port) Validate() error {
 		return fmt.Errorf("published port %d: Linux can't forward connections to %s: use 127.0.0.1", p.Published, p.Addr)
 	case p.Addr.Is6() && p.Addr.IsLinkLocalUnicast():
 		return fmt.Errorf("published port %d: address %s is link-local: use a global or unique local address of the node", p.Published, p.Addr)
+	case p.Floating != "" && p.Addr.IsValid():
+		return fmt.Errorf("published port %d: give either the floating address %s, or %s", p.Published, p.Floating, p.Addr)
+	case p.Floating != "" && p.Mode == PortHost:
+		return fmt.Errorf("published port %d: %s is no IP address, and only services have ports at floating addresses, "+
+			"in mode ingress or local", p.Published, p.Floating)
+	case p.Floating != "":
+		return ValidateAddressName(p.Floating)
 	}
 	return nil
 }
@@ -139,5 +151,5 @@ func DistinctPorts(ports []Port) ([]Port, error) {
 // ComparePorts orders ports.
 func ComparePorts(a, b Port) int {
 	return cmp.Or(cmp.Compare(a.Published, b.Published), strings.Compare(a.Protocol, b.Protocol),
-		a.Addr.Compare(b.Addr), cmp.Compare(a.Target, b.Target))
+		a.Addr.Compare(b.Addr), strings.Compare(a.Floating, b.Floating), cmp.Compare(a.Target, b.Target))
 }

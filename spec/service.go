@@ -231,6 +231,9 @@ type ServiceSpec struct {
 	// OnMissingVolume says what a replica does if the node with its own volume can't take it: MissingVolumeWait or
 	// MissingVolumeEmpty. Empty: it waits, unless the service was stored before feature level 8.
 	OnMissingVolume string `json:"on_missing_volume,omitempty" level:"8"`
+	// Egress is the name of the floating address that the tasks' connections to the outside come from; empty: they come
+	// from their node's address.
+	Egress string `json:"egress,omitempty" level:"11"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].

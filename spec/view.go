@@ -177,6 +177,7 @@ type View struct {
 	// on them, or because a published port leads there (Service.Ingress).
 	Networks  []Network
 	Services  []Service  // those on Networks, by ID
+	Addresses []Address  // all floating addresses, by ID
 	Endpoints []Endpoint // those on Networks, of peers that aren't dead, by Key
 	Away      []Endpoint // those of peers that are Away, in the order of Endpoints: they have routes, and nothing else
 	Sandboxes []Sandbox  // by Task

@@ -48,7 +48,7 @@ func (in ownSource) set(out *spec.ServiceSpec) error {
 		p := &out.Ports[i]
 		p.Addr = netip.Addr{}
 		for c, a := range in.addrs {
-			if uint16(c.PublishedPort) == p.Published && uint16(c.TargetPort) == p.Target &&
+			if p.Floating == "" && uint16(c.PublishedPort) == p.Published && uint16(c.TargetPort) == p.Target &&
 				cmp.Or(string(c.Protocol), spec.TCP) == p.Protocol {
 				p.Addr = a
 			}

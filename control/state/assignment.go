@@ -23,6 +23,8 @@ type Assignment struct {
 	Proxy    spec.Proxy
 	Trust    *Trust // nil: none
 	Level    int    // the cluster's
+
+	Addresses []spec.Address // all, by ID
 }
 
 // RoleOf is a node's role by its ID; "" of one that is not in the cluster.
@@ -81,7 +83,7 @@ func (s *State) assignment(nodeID string, since, nodesSince uint64, had map[stri
 		return Delta{}, &NotFoundError{"node", nodeID}
 	}
 	a := Delta{Assignment: Assignment{Index: s.AssignmentIndex(nodeID), Cluster: *s.cluster, Trust: s.trust.clone(), Level: s.level}, Since: since}
-	a.Proxy = s.proxy.Proxy
+	a.Proxy, a.Addresses = s.proxy.Proxy, s.addresses
 	for _, id := range slices.Sorted(maps.Keys(n.tasks)) {
 		if t := n.tasks[id]; since == 0 || max(t.Version, t.heard) > since {
 			a.Tasks = append(a.Tasks, t.Task)

@@ -71,6 +71,8 @@ type Command struct {
 
 	UpdateCluster *UpdateCluster `json:"update_cluster,omitempty" level:"10"`
 	OpenCluster   *OpenCluster   `json:"open_cluster,omitempty" level:"10"`
+
+	ChangeAddress *ChangeAddress `json:"change_address,omitempty" level:"11"`
 }
 
 // Cluster is what is fixed at init.

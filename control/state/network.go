@@ -257,6 +257,12 @@ func (s *State) blocks(hostRoutes []netip.Prefix) []ipam.Block {
 			out = append(out, ipam.Block{Prefix: netip.PrefixFrom(n.Addr, n.Addr.BitLen()), Reason: ipam.ByReserved, Holder: "address of node " + n.Name})
 		}
 	}
+	for _, a := range s.addresses {
+		for _, ip := range a.Addrs {
+			at := netip.PrefixFrom(ip, ip.BitLen())
+			out = append(out, ipam.Block{Prefix: at, Reason: ipam.ByReserved, Holder: "floating address " + a.Name})
+		}
+	}
 	for _, p := range hostRoutes {
 		if p.IsValid() && p.Bits() > 0 {
 			out = append(out, ipam.Block{Prefix: p.Masked(), Reason: ipam.ByHostRoute})

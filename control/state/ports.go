@@ -12,7 +12,13 @@ import (
 // ports returns the ports of sp with numbers, and the network they lead to.
 // Numbers that old got for the same port stay.
 func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, ingress string, err error) {
-	if ingress, err = s.routeNetwork(old.ID, sp); err != nil || len(sp.Ports) == 0 {
+	if err := s.checkAddressesOf(old.Spec, sp); err != nil {
+		return nil, "", err
+	}
+	if ingress, err = s.routeNetwork(old.ID, sp); err == nil && sp.Egress != "" {
+		ingress, err = s.egressNetwork(sp)
+	}
+	if err != nil || len(sp.Ports) == 0 {
 		return nil, ingress, err
 	}
 	mesh := slices.ContainsFunc(sp.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost })
@@ -82,7 +88,7 @@ func (s *State) keptPort(old spec.Service, p spec.Port, taken []spec.Port) uint1
 // self: "published by NAME", "Shoal's own: …". Two ports of mode host clash only
 // where their tasks meet, which the scheduler sees to.
 func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
-	if slices.ContainsFunc(own, p.Clashes) {
+	if slices.ContainsFunc(own, func(q spec.Port) bool { return s.clash(p, q) }) {
 		return "published by itself"
 	}
 	if owner := s.routeOwner(p, self); owner != "" {
@@ -98,7 +104,7 @@ func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
 	for _, name := range slices.Sorted(maps.Keys(s.svcNames)) {
 		v := s.services[s.svcNames[name]]
 		for _, q := range v.Ports {
-			if v.ID != self && p.Clashes(q) && (p.Mode != spec.PortHost || q.Mode != spec.PortHost) {
+			if v.ID != self && s.clash(p, q) && (p.Mode != spec.PortHost || q.Mode != spec.PortHost) {
 				return "published by service " + name
 			}
 		}

@@ -39,6 +39,7 @@ type snapshot struct {
 	Volumes    []volumeSnapshot  `json:"volumes,omitempty" level:"8"`
 	Moves      []spec.VolumeMove `json:"volume_moves,omitempty" level:"8"`
 	Settings   Settings          `json:"settings,omitzero" level:"10"`
+	Addresses  []spec.Address    `json:"addresses,omitempty" level:"11"`
 
 	Proxy        ProxySettings        `json:"proxy,omitzero" level:"11"`
 	Certificates certificatesSnapshot `json:"certificates,omitzero" level:"11"`
@@ -99,6 +100,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 		out.Blobs = append(out.Blobs, *s.blobs[id])
 	}
 	out.Volumes, out.Moves = s.volumes.snapshot()
+	out.Addresses = s.addresses
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
@@ -179,6 +181,9 @@ func restore(b []byte) (*State, error) {
 	}
 	s.trust, s.settings = in.Trust, in.Settings
 	s.proxy, s.certificates, s.routing.from = in.Proxy, in.Certificates.restore(), s.index
+	if err := s.restoreAddresses(in.Addresses); err != nil {
+		return nil, err
+	}
 	for _, ns := range in.Networks {
 		n := ns.Network
 		if err := n.Validate(); err != nil {

@@ -26,6 +26,7 @@ type State struct {
 	nodes      map[string]*node
 	blobs      map[string]*spec.Blob // secrets and configs
 	volumes    ledger
+	addresses  []spec.Address // floating, by ID; replaced, never changed
 
 	proxy        ProxySettings
 	certificates certificates
@@ -130,6 +131,7 @@ type Result struct {
 	Node    *spec.Node
 	Blob    *spec.Blob
 	Move    *spec.VolumeMove
+	Address *spec.Address
 	Applied int // of Schedule: operations carried out
 	Skipped int // of Schedule: operations whose precondition no longer held
 }
@@ -561,6 +563,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.moveVolume(c.MoveVolume)
 	case c.UpdateCluster != nil:
 		return s.updateCluster(c.UpdateCluster)
+	case c.ChangeAddress != nil:
+		return s.changeAddress(c.ChangeAddress)
 	case c.OpenCluster != nil:
 		return s.openCluster(c.OpenCluster)
 	case c.RaiseLevel != nil:

@@ -33,6 +33,13 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 		}
 		a.Networks = append(a.Networks, v)
 	}
+	for _, w := range msg.GetAddresses() {
+		v, err := api.ToAddress(w)
+		if err != nil {
+			return nil, err
+		}
+		a.Addresses = append(a.Addresses, v)
+	}
 	for _, s := range msg.Services {
 		v, err := api.ToService(s)
 		if err != nil {

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 0}
 }
 
 type Network struct {
@@ -1734,6 +1734,7 @@ type Port struct {
 	Mode          string                 `protobuf:"bytes,4,opt,name=mode,proto3" json:"mode,omitempty"`         // ingress, host, local
 	Addr          string                 `protobuf:"bytes,5,opt,name=addr,proto3" json:"addr,omitempty"`         // of the node; empty: all
 	Nat           bool                   `protobuf:"varint,6,opt,name=nat,proto3" json:"nat,omitempty"`
+	Floating      string                 `protobuf:"bytes,7,opt,name=floating,proto3" json:"floating,omitempty"` // name of the only floating address that has it; empty: see addr
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1810,6 +1811,13 @@ func (x *Port) GetNat() bool {
 	return false
 }
 
+func (x *Port) GetFloating() string {
+	if x != nil {
+		return x.Floating
+	}
+	return ""
+}
+
 type ServiceSpec struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1840,6 +1848,7 @@ type ServiceSpec struct {
 	Balance          *Balance               `protobuf:"bytes,30,opt,name=balance,proto3" json:"balance,omitempty"`                                           // of connections to the virtual IP; absent: the defaults
 	Attach           []string               `protobuf:"bytes,31,rep,name=attach,proto3" json:"attach,omitempty"`                                             // label=KEY[=VALUE]: it runs nothing, and attached containers that match all are its backends
 	OnMissingVolume  string                 `protobuf:"bytes,32,opt,name=on_missing_volume,json=onMissingVolume,proto3" json:"on_missing_volume,omitempty"`  // wait or empty: what a replica does if the node with its volume can't take it
+	Egress           string                 `protobuf:"bytes,70,opt,name=egress,proto3" json:"egress,omitempty"`                                             // name of the floating address that its connections to the outside come from
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2066,6 +2075,13 @@ func (x *ServiceSpec) GetAttach() []string {
 func (x *ServiceSpec) GetOnMissingVolume() string {
 	if x != nil {
 		return x.OnMissingVolume
+	}
+	return ""
+}
+
+func (x *ServiceSpec) GetEgress() string {
+	if x != nil {
+		return x.Egress
 	}
 	return ""
 }
@@ -5423,6 +5439,757 @@ func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
 	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
+// Address is a floating address.
+type Address struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Labels        map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Addrs         []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"`         // one IP address, or one of each family
+	Announce      string                 `protobuf:"bytes,5,opt,name=announce,proto3" json:"announce,omitempty"`   // arp (empty), route or command
+	Interface     string                 `protobuf:"bytes,6,opt,name=interface,proto3" json:"interface,omitempty"` // empty: the device whose subnet has the address
+	Constraints   []string               `protobuf:"bytes,7,rep,name=constraints,proto3" json:"constraints,omitempty"`
+	MoveTo        string                 `protobuf:"bytes,8,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"` // ID of the node that the last move named
+	Moves         uint64                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`                // grows with each move
+	Version       uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
+	CreatedMs     int64                  `protobuf:"varint,11,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Status        *AddressStatus         `protobuf:"bytes,12,opt,name=status,proto3" json:"status,omitempty"` // told by the leader in ListAddresses
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Address) Reset() {
+	*x = Address{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Address) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Address) ProtoMessage() {}
+
+func (x *Address) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Address.ProtoReflect.Descriptor instead.
+func (*Address) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *Address) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Address) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Address) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Address) GetAddrs() []string {
+	if x != nil {
+		return x.Addrs
+	}
+	return nil
+}
+
+func (x *Address) GetAnnounce() string {
+	if x != nil {
+		return x.Announce
+	}
+	return ""
+}
+
+func (x *Address) GetInterface() string {
+	if x != nil {
+		return x.Interface
+	}
+	return ""
+}
+
+func (x *Address) GetConstraints() []string {
+	if x != nil {
+		return x.Constraints
+	}
+	return nil
+}
+
+func (x *Address) GetMoveTo() string {
+	if x != nil {
+		return x.MoveTo
+	}
+	return ""
+}
+
+func (x *Address) GetMoves() uint64 {
+	if x != nil {
+		return x.Moves
+	}
+	return 0
+}
+
+func (x *Address) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Address) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
+}
+
+func (x *Address) GetStatus() *AddressStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+// AddressStatus is what the nodes last reported of a floating address. It names nodes and services.
+type AddressStatus struct {
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Holders       []string                  `protobuf:"bytes,1,rep,name=holders,proto3" json:"holders,omitempty"`
+	Standbys      []string                  `protobuf:"bytes,2,rep,name=standbys,proto3" json:"standbys,omitempty"`   // could hold it
+	Obstacles     []*AddressStatus_Obstacle `protobuf:"bytes,3,rep,name=obstacles,proto3" json:"obstacles,omitempty"` // of the other nodes; those that the nodes found come first
+	Behind        []string                  `protobuf:"bytes,4,rep,name=behind,proto3" json:"behind,omitempty"`       // may hold it, and don't follow this version yet
+	Services      []string                  `protobuf:"bytes,5,rep,name=services,proto3" json:"services,omitempty"`   // that name it in a port, or as their egress
+	Moving        bool                      `protobuf:"varint,6,opt,name=moving,proto3" json:"moving,omitempty"`      // the holder hasn't answered the last move yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddressStatus) Reset() {
+	*x = AddressStatus{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddressStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddressStatus) ProtoMessage() {}
+
+func (x *AddressStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
+func (*AddressStatus) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *AddressStatus) GetHolders() []string {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+func (x *AddressStatus) GetStandbys() []string {
+	if x != nil {
+		return x.Standbys
+	}
+	return nil
+}
+
+func (x *AddressStatus) GetObstacles() []*AddressStatus_Obstacle {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+func (x *AddressStatus) GetBehind() []string {
+	if x != nil {
+		return x.Behind
+	}
+	return nil
+}
+
+func (x *AddressStatus) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *AddressStatus) GetMoving() bool {
+	if x != nil {
+		return x.Moving
+	}
+	return false
+}
+
+// AddressState is what a node reports of a floating address.
+type AddressState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Held          bool                   `protobuf:"varint,2,opt,name=held,proto3" json:"held,omitempty"`
+	Able          bool                   `protobuf:"varint,3,opt,name=able,proto3" json:"able,omitempty"`   // it could hold it
+	Why           string                 `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`      // why it can't
+	Moves         uint64                 `protobuf:"varint,5,opt,name=moves,proto3" json:"moves,omitempty"` // the last move that it has carried out, or given up
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddressState) Reset() {
+	*x = AddressState{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddressState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddressState) ProtoMessage() {}
+
+func (x *AddressState) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
+func (*AddressState) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *AddressState) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AddressState) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *AddressState) GetAble() bool {
+	if x != nil {
+		return x.Able
+	}
+	return false
+}
+
+func (x *AddressState) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *AddressState) GetMoves() uint64 {
+	if x != nil {
+		return x.Moves
+	}
+	return 0
+}
+
+type CreateAddressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // with an ID of the caller's choice, or none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateAddressRequest) Reset() {
+	*x = CreateAddressRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateAddressRequest) ProtoMessage() {}
+
+func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
+func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *CreateAddressRequest) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+type CreateAddressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateAddressResponse) Reset() {
+	*x = CreateAddressResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateAddressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateAddressResponse) ProtoMessage() {}
+
+func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
+func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *CreateAddressResponse) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+type UpdateAddressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // refuse if it is another; 0: any
+	Address       *Address               `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`  // its labels, constraints, interface and announce replace the old ones
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAddressRequest) Reset() {
+	*x = UpdateAddressRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAddressRequest) ProtoMessage() {}
+
+func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
+func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *UpdateAddressRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *UpdateAddressRequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *UpdateAddressRequest) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+type UpdateAddressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAddressResponse) Reset() {
+	*x = UpdateAddressResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAddressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAddressResponse) ProtoMessage() {}
+
+func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
+func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *UpdateAddressResponse) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+type MoveAddressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveAddressRequest) Reset() {
+	*x = MoveAddressRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveAddressRequest) ProtoMessage() {}
+
+func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
+func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *MoveAddressRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *MoveAddressRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+type MoveAddressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveAddressResponse) Reset() {
+	*x = MoveAddressResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveAddressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveAddressResponse) ProtoMessage() {}
+
+func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
+func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *MoveAddressResponse) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+type ListAddressesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refs          []string               `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"` // none: all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAddressesRequest) Reset() {
+	*x = ListAddressesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAddressesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAddressesRequest) ProtoMessage() {}
+
+func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
+func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ListAddressesRequest) GetRefs() []string {
+	if x != nil {
+		return x.Refs
+	}
+	return nil
+}
+
+type ListAddressesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Addresses     []*Address             `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"` // by name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAddressesResponse) Reset() {
+	*x = ListAddressesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAddressesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAddressesResponse) ProtoMessage() {}
+
+func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
+func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ListAddressesResponse) GetAddresses() []*Address {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+type RemoveAddressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveAddressRequest) Reset() {
+	*x = RemoveAddressRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveAddressRequest) ProtoMessage() {}
+
+func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
+func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *RemoveAddressRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+type RemoveAddressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveAddressResponse) Reset() {
+	*x = RemoveAddressResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveAddressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveAddressResponse) ProtoMessage() {}
+
+func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
+func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+}
+
 // ConnectNetwork attaches a running task or service, which goes on running.
 type ConnectNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5439,7 +6206,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +6218,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +6231,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -5526,7 +6293,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5538,7 +6305,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5551,7 +6318,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -5578,7 +6345,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5590,7 +6357,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5603,7 +6370,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -5630,7 +6397,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5642,7 +6409,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5655,7 +6422,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -5682,7 +6449,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5694,7 +6461,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5707,7 +6474,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -5735,7 +6502,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +6514,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +6527,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -5787,7 +6554,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +6566,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +6579,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -5844,7 +6611,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5856,7 +6623,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5869,7 +6636,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -5933,7 +6700,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5945,7 +6712,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5958,7 +6725,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -5984,7 +6751,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5996,7 +6763,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6009,7 +6776,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -6035,7 +6802,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6047,7 +6814,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6060,7 +6827,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -6114,7 +6881,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6126,7 +6893,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6139,7 +6906,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -6158,7 +6925,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6170,7 +6937,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6183,7 +6950,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -6202,7 +6969,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6214,7 +6981,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6227,7 +6994,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -6246,7 +7013,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6258,7 +7025,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6271,7 +7038,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -6289,7 +7056,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6301,7 +7068,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6314,7 +7081,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 type CreateTaskRequest struct {
@@ -6333,7 +7100,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6345,7 +7112,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6358,7 +7125,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -6426,7 +7193,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6438,7 +7205,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6451,7 +7218,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -6473,7 +7240,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6485,7 +7252,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6498,7 +7265,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -6538,7 +7305,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6550,7 +7317,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6563,7 +7330,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -6584,7 +7351,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6596,7 +7363,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6609,7 +7376,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -6641,7 +7408,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6653,7 +7420,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6666,7 +7433,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 type StartTaskRequest struct {
@@ -6682,7 +7449,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6694,7 +7461,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6707,7 +7474,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -6754,7 +7521,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6766,7 +7533,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6779,7 +7546,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -6799,7 +7566,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6811,7 +7578,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6824,7 +7591,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -6850,7 +7617,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +7629,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6875,7 +7642,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -6899,7 +7666,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6911,7 +7678,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6924,7 +7691,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -6980,7 +7747,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +7759,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7005,7 +7772,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -7039,7 +7806,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7818,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7831,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -7093,7 +7860,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7105,7 +7872,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7118,7 +7885,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -7158,7 +7925,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7170,7 +7937,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7183,7 +7950,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -7212,7 +7979,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7224,7 +7991,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7237,7 +8004,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -7358,7 +8125,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7370,7 +8137,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7383,7 +8150,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -7411,7 +8178,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7423,7 +8190,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7436,7 +8203,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -7469,7 +8236,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +8248,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +8261,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -7519,7 +8286,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7531,7 +8298,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7544,7 +8311,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Attached) GetId() string {
@@ -7598,7 +8365,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7610,7 +8377,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7623,7 +8390,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -7642,7 +8409,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7654,7 +8421,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7667,7 +8434,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -7686,7 +8453,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7698,7 +8465,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7711,7 +8478,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -7735,7 +8502,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7747,7 +8514,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7760,7 +8527,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -7814,7 +8581,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7826,7 +8593,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7839,7 +8606,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -7859,7 +8626,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7871,7 +8638,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7884,7 +8651,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -7909,7 +8676,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7921,7 +8688,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7934,7 +8701,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 type JoinNodeRequest struct {
@@ -7949,7 +8716,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7961,7 +8728,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7974,7 +8741,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -8019,7 +8786,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8031,7 +8798,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8044,7 +8811,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -8100,7 +8867,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8112,7 +8879,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8125,7 +8892,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -8153,7 +8920,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8165,7 +8932,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8178,7 +8945,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -8198,7 +8965,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8210,7 +8977,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8223,7 +8990,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -8251,7 +9018,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8263,7 +9030,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8276,7 +9043,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Lock) GetKey() string {
@@ -8303,7 +9070,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +9082,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +9095,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -8346,7 +9113,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +9125,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +9138,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 type ShowTokenRequest struct {
@@ -8383,7 +9150,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8395,7 +9162,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8408,7 +9175,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -8429,7 +9196,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8441,7 +9208,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8454,7 +9221,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -8487,7 +9254,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8499,7 +9266,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8512,7 +9279,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -8531,7 +9298,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8543,7 +9310,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8556,7 +9323,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -8574,7 +9341,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8586,7 +9353,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8599,7 +9366,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 type ShowCAResponse struct {
@@ -8615,7 +9382,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8627,7 +9394,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8640,7 +9407,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -8687,7 +9454,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8699,7 +9466,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8712,7 +9479,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -8731,7 +9498,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8743,7 +9510,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8756,7 +9523,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -8774,7 +9541,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8786,7 +9553,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8799,7 +9566,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 type RotateCAResponse struct {
@@ -8811,7 +9578,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8823,7 +9590,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8836,7 +9603,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -8855,7 +9622,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8867,7 +9634,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8880,7 +9647,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -8901,7 +9668,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8913,7 +9680,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8926,7 +9693,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -8959,7 +9726,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8971,7 +9738,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8984,7 +9751,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -9003,7 +9770,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9015,7 +9782,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9028,7 +9795,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -9050,7 +9817,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9062,7 +9829,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9075,7 +9842,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -9115,7 +9882,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9127,7 +9894,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9140,7 +9907,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -9163,7 +9930,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9175,7 +9942,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9188,7 +9955,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -9214,7 +9981,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9226,7 +9993,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9239,7 +10006,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -9259,7 +10026,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9271,7 +10038,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9284,7 +10051,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -9310,7 +10077,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9322,7 +10089,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9335,7 +10102,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -9355,7 +10122,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9367,7 +10134,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9380,7 +10147,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -9405,7 +10172,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9417,7 +10184,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9430,7 +10197,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 type TaskBlobsRequest struct {
@@ -9443,7 +10210,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9455,7 +10222,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9468,7 +10235,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -9494,7 +10261,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9506,7 +10273,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9519,7 +10286,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -9544,7 +10311,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9556,7 +10323,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9569,7 +10336,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -9625,7 +10392,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9637,7 +10404,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9650,7 +10417,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -9669,7 +10436,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9681,7 +10448,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9694,7 +10461,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -9716,7 +10483,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9728,7 +10495,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9741,7 +10508,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -9792,14 +10559,15 @@ type AssignmentsResponse struct {
 	Hosts []*AssignmentsResponse_Hosts `protobuf:"bytes,13,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// If set, nodes has only those that changed after the request's nodes_since, and this is
 	// the checksum of all. If the caller's list has another sum, it asks without nodes_since.
-	NodesSum      *uint64 `protobuf:"varint,14,opt,name=nodes_sum,json=nodesSum,proto3,oneof" json:"nodes_sum,omitempty"`
+	NodesSum      *uint64    `protobuf:"varint,14,opt,name=nodes_sum,json=nodesSum,proto3,oneof" json:"nodes_sum,omitempty"`
+	Addresses     []*Address `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"` // all
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9811,7 +10579,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9824,7 +10592,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -9932,6 +10700,13 @@ func (x *AssignmentsResponse) GetNodesSum() uint64 {
 	return 0
 }
 
+func (x *AssignmentsResponse) GetAddresses() []*Address {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 // Trust is what every node must know to tell its own from others.
 type Trust struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9945,7 +10720,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9957,7 +10732,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9970,7 +10745,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -10012,7 +10787,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10024,7 +10799,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10037,7 +10812,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -10107,13 +10882,14 @@ type ReportRequest struct {
 	Images         []*HeldImage        `protobuf:"bytes,24,rep,name=images,proto3" json:"images,omitempty"`
 	Findings       map[string]*Finding `protobuf:"bytes,60,rep,name=findings,proto3" json:"findings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the task's ID
 	VolumePlugins  []string            `protobuf:"bytes,61,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`                                            // see NodeInfo
+	Addresses      []*AddressState     `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10125,7 +10901,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10138,7 +10914,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -10365,6 +11141,13 @@ func (x *ReportRequest) GetVolumePlugins() []string {
 	return nil
 }
 
+func (x *ReportRequest) GetAddresses() []*AddressState {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 type HeldImage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // whole: host, repository, tag or digest
@@ -10377,7 +11160,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10389,7 +11172,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10402,7 +11185,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *HeldImage) GetName() string {
@@ -10443,7 +11226,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10455,7 +11238,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10468,7 +11251,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -10495,7 +11278,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10507,7 +11290,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10520,7 +11303,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -10546,7 +11329,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10558,7 +11341,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10571,7 +11354,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -10593,7 +11376,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10605,7 +11388,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10618,7 +11401,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -10657,7 +11440,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10669,7 +11452,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10682,7 +11465,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -10743,7 +11526,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10755,7 +11538,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10768,7 +11551,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -10842,7 +11625,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10854,7 +11637,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10867,7 +11650,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -10979,7 +11762,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10991,7 +11774,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11004,7 +11787,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -11059,7 +11842,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11071,7 +11854,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11084,7 +11867,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -11114,7 +11897,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11126,7 +11909,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11139,7 +11922,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -11190,7 +11973,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11202,7 +11985,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11215,7 +11998,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -11262,7 +12045,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +12057,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +12070,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -11311,7 +12094,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11323,7 +12106,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11336,7 +12119,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -11393,7 +12176,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11405,7 +12188,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11418,7 +12201,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -11458,7 +12241,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11470,7 +12253,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11483,7 +12266,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -11502,7 +12285,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11514,7 +12297,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11527,7 +12310,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -11546,7 +12329,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11558,7 +12341,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11571,7 +12354,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -11593,7 +12376,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11605,7 +12388,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11618,7 +12401,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -11650,7 +12433,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11662,7 +12445,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11675,7 +12458,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 type FlowsResponse struct {
@@ -11688,7 +12471,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11700,7 +12483,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11713,7 +12496,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -11746,7 +12529,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11758,7 +12541,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11771,7 +12554,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -11842,7 +12625,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11854,7 +12637,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11867,7 +12650,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -11950,7 +12733,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11962,7 +12745,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11975,7 +12758,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -12001,7 +12784,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12013,7 +12796,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12026,7 +12809,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -12050,7 +12833,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12062,7 +12845,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12075,7 +12858,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -12135,7 +12918,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12147,7 +12930,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12160,7 +12943,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -12269,7 +13052,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12281,7 +13064,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12294,7 +13077,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 type TasksResponse struct {
@@ -12306,7 +13089,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12318,7 +13101,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12331,7 +13114,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -12351,7 +13134,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12363,7 +13146,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12376,7 +13159,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -12404,7 +13187,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12416,7 +13199,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12429,7 +13212,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -12480,7 +13263,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12492,7 +13275,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12505,7 +13288,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -12622,7 +13405,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12634,7 +13417,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12647,7 +13430,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -12665,7 +13448,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12677,7 +13460,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12690,7 +13473,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 type RegistryLoginRequest struct {
@@ -12702,7 +13485,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12714,7 +13497,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12727,7 +13510,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -12745,7 +13528,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12757,7 +13540,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12770,7 +13553,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 type VolumeKeepRequest struct {
@@ -12782,7 +13565,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12794,7 +13577,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12807,7 +13590,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -12825,7 +13608,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12837,7 +13620,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12850,7 +13633,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 type StatsRequest struct {
@@ -12863,7 +13646,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12875,7 +13658,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12888,7 +13671,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -12916,7 +13699,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12928,7 +13711,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12941,7 +13724,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -12974,7 +13757,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12986,7 +13769,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12999,7 +13782,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -13020,7 +13803,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13032,7 +13815,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13045,7 +13828,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -13085,7 +13868,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13097,7 +13880,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13110,7 +13893,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -13209,7 +13992,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13221,7 +14004,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13234,7 +14017,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -13259,7 +14042,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13271,7 +14054,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13284,7 +14067,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 type ExecResponse struct {
@@ -13301,7 +14084,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13313,7 +14096,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13326,7 +14109,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -13398,7 +14181,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13410,7 +14193,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13423,7 +14206,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -13476,7 +14259,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13488,7 +14271,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13501,7 +14284,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -13565,7 +14348,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13577,7 +14360,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13590,7 +14373,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *CopySource) GetPath() string {
@@ -13628,7 +14411,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13640,7 +14423,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13653,7 +14436,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -13727,7 +14510,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13739,7 +14522,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13752,7 +14535,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -13837,7 +14620,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13849,7 +14632,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13862,7 +14645,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -13894,7 +14677,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13906,7 +14689,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13919,7 +14702,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 type PauseRequest struct {
@@ -13932,7 +14715,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13944,7 +14727,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13957,7 +14740,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -13982,7 +14765,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13994,7 +14777,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14007,7 +14790,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 type LimitRequest struct {
@@ -14020,7 +14803,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14032,7 +14815,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14045,7 +14828,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -14070,7 +14853,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14082,7 +14865,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14095,7 +14878,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 type ChangesRequest struct {
@@ -14107,7 +14890,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14119,7 +14902,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14132,7 +14915,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -14151,7 +14934,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14163,7 +14946,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14176,7 +14959,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -14195,7 +14978,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14207,7 +14990,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14220,7 +15003,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -14239,7 +15022,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14251,7 +15034,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14264,7 +15047,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -14288,7 +15071,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14300,7 +15083,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14313,7 +15096,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -14367,7 +15150,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14379,7 +15162,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14392,7 +15175,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -14412,7 +15195,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14424,7 +15207,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14437,7 +15220,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -14463,7 +15246,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14475,7 +15258,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14488,7 +15271,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -14507,7 +15290,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14519,7 +15302,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14532,7 +15315,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -14551,7 +15334,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14563,7 +15346,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14576,7 +15359,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -14594,7 +15377,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14606,7 +15389,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14619,7 +15402,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 type SaveSnapshotResponse struct {
@@ -14631,7 +15414,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14643,7 +15426,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14656,7 +15439,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -14683,7 +15466,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14695,7 +15478,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14708,7 +15491,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Image) GetName() string {
@@ -14782,7 +15565,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14794,7 +15577,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14807,7 +15590,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 type ImageListResponse struct {
@@ -14820,7 +15603,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14832,7 +15615,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14845,7 +15628,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -14873,7 +15656,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14885,7 +15668,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14898,7 +15681,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -14934,7 +15717,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14946,7 +15729,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14959,7 +15742,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -15003,7 +15786,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15015,7 +15798,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15028,7 +15811,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -15069,7 +15852,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15081,7 +15864,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15094,7 +15877,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -15122,7 +15905,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15134,7 +15917,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15147,7 +15930,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -15181,7 +15964,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15193,7 +15976,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15206,7 +15989,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -15236,7 +16019,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15248,7 +16031,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15261,7 +16044,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -15295,7 +16078,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15307,7 +16090,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15320,7 +16103,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -15347,7 +16130,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15359,7 +16142,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15372,7 +16155,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -15399,7 +16182,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15411,7 +16194,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15424,7 +16207,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -15450,7 +16233,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15462,7 +16245,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15475,7 +16258,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -15495,7 +16278,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15507,7 +16290,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15520,7 +16303,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -15547,7 +16330,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15559,7 +16342,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15572,7 +16355,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -15598,7 +16381,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15610,7 +16393,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15623,7 +16406,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -15644,7 +16427,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15656,7 +16439,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15669,7 +16452,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -15694,7 +16477,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15706,7 +16489,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15719,7 +16502,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 type ImageSaveRequest struct {
@@ -15731,7 +16514,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15743,7 +16526,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15756,7 +16539,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -15775,7 +16558,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15787,7 +16570,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15800,7 +16583,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -15822,7 +16605,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15834,7 +16617,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15847,7 +16630,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -15891,7 +16674,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15903,7 +16686,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15916,7 +16699,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -15965,7 +16748,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15977,7 +16760,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15990,7 +16773,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -16031,7 +16814,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16043,7 +16826,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16056,7 +16839,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *Volume) GetName() string {
@@ -16130,7 +16913,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16142,7 +16925,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16155,7 +16938,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 type VolumeListResponse struct {
@@ -16169,7 +16952,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16181,7 +16964,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16194,7 +16977,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -16230,7 +17013,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16242,7 +17025,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16255,7 +17038,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -16295,7 +17078,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16307,7 +17090,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16320,7 +17103,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -16340,7 +17123,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16352,7 +17135,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +17148,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -16390,7 +17173,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16402,7 +17185,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16415,7 +17198,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 type VolumeExportRequest struct {
@@ -16427,7 +17210,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16439,7 +17222,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16452,7 +17235,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -16471,7 +17254,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16483,7 +17266,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16496,7 +17279,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -16516,7 +17299,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16528,7 +17311,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16541,7 +17324,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -16566,7 +17349,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16578,7 +17361,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16591,7 +17374,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 type VolumeReadRequest struct {
@@ -16607,7 +17390,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16619,7 +17402,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16632,7 +17415,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -16680,7 +17463,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16692,7 +17475,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16705,7 +17488,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -16734,7 +17517,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16746,7 +17529,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16759,7 +17542,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -16793,7 +17576,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16805,7 +17588,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16818,7 +17601,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -16836,7 +17619,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16848,7 +17631,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16861,7 +17644,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 type InfoRequest struct {
@@ -16872,7 +17655,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16884,7 +17667,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16897,7 +17680,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 type InfoResponse struct {
@@ -16935,7 +17718,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16947,7 +17730,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16960,7 +17743,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -17166,7 +17949,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17178,7 +17961,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17191,7 +17974,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -17286,7 +18069,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17298,7 +18081,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17311,7 +18094,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -17378,7 +18161,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17390,7 +18173,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17403,7 +18186,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -17465,7 +18248,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17477,7 +18260,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17490,7 +18273,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -17516,7 +18299,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17528,7 +18311,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17541,7 +18324,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -17559,7 +18342,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17571,7 +18354,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17584,7 +18367,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 type DoctorRequest struct {
@@ -17595,7 +18378,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17607,7 +18390,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17620,7 +18403,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 type DoctorResponse struct {
@@ -17633,7 +18416,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17645,7 +18428,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17658,7 +18441,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -17686,7 +18469,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17698,7 +18481,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17746,7 +18529,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17758,7 +18541,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17795,6 +18578,58 @@ func (x *ProxyChallengesResponse_Challenge) GetKeyAuthorization() string {
 	return ""
 }
 
+type AddressStatus_Obstacle struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Why           string                 `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddressStatus_Obstacle) Reset() {
+	*x = AddressStatus_Obstacle{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddressStatus_Obstacle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddressStatus_Obstacle) ProtoMessage() {}
+
+func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
+func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63, 0}
+}
+
+func (x *AddressStatus_Obstacle) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *AddressStatus_Obstacle) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
 type ShowCAResponse_Root struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Certificate   []byte                 `protobuf:"bytes,1,opt,name=certificate,proto3" json:"certificate,omitempty"` // DER
@@ -17807,7 +18642,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17819,7 +18654,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17832,7 +18667,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -17874,7 +18709,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +18721,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18734,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -17933,7 +18768,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17945,7 +18780,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17958,7 +18793,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -17985,7 +18820,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17997,7 +18832,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18010,7 +18845,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144, 3}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157, 3}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -18043,7 +18878,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18055,7 +18890,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18068,7 +18903,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -18136,7 +18971,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18148,7 +18983,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18161,7 +18996,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168, 0}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -18213,7 +19048,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18225,7 +19060,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18238,7 +19073,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -18289,7 +19124,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18301,7 +19136,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18314,7 +19149,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172, 0}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -18360,7 +19195,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18372,7 +19207,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18385,7 +19220,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -18452,7 +19287,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18464,7 +19299,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18477,7 +19312,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -18527,7 +19362,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18539,7 +19374,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18552,7 +19387,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -18595,7 +19430,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18607,7 +19442,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18620,7 +19455,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -18678,7 +19513,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18690,7 +19525,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18703,7 +19538,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -18846,7 +19681,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18858,7 +19693,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18871,7 +19706,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -18913,7 +19748,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18925,7 +19760,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18938,7 +19773,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -18975,7 +19810,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18987,7 +19822,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19000,7 +19835,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -19061,7 +19896,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19073,7 +19908,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19086,7 +19921,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -19204,7 +20039,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19216,7 +20051,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19229,7 +20064,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -19260,7 +20095,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19272,7 +20107,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19285,7 +20120,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -19340,7 +20175,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19352,7 +20187,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19365,7 +20200,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -19394,7 +20229,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19406,7 +20241,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19419,7 +20254,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -19465,7 +20300,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19477,7 +20312,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19490,7 +20325,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -19754,14 +20589,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x11start_interval_ms\x18\x05 \x01(\x03R\x0fstartIntervalMs\x12\x18\n" +
 	"\aretries\x18\x06 \x01(\x05R\aretries\x12\x12\n" +
 	"\x04exec\x18\a \x03(\tR\x04exec\x12\x1a\n" +
-	"\bdisabled\x18\b \x01(\bR\bdisabled\"\x92\x01\n" +
+	"\bdisabled\x18\b \x01(\bR\bdisabled\"\xae\x01\n" +
 	"\x04Port\x12\x1c\n" +
 	"\tpublished\x18\x01 \x01(\rR\tpublished\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\rR\x06target\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x10\n" +
-	"\x03nat\x18\x06 \x01(\bR\x03nat\"\xd7\b\n" +
+	"\x03nat\x18\x06 \x01(\bR\x03nat\x12\x1a\n" +
+	"\bfloating\x18\a \x01(\tR\bfloating\"\xef\b\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -19794,7 +20630,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\ballow_to\x18\x18 \x03(\tR\aallowTo\x12+\n" +
 	"\abalance\x18\x1e \x01(\v2\x11.shoal.v1.BalanceR\abalance\x12\x16\n" +
 	"\x06attach\x18\x1f \x03(\tR\x06attach\x12*\n" +
-	"\x11on_missing_volume\x18  \x01(\tR\x0fonMissingVolume\x1a9\n" +
+	"\x11on_missing_volume\x18  \x01(\tR\x0fonMissingVolume\x12\x16\n" +
+	"\x06egress\x18F \x01(\tR\x06egress\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
@@ -20110,7 +20947,63 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\"(\n" +
 	"\x14RemoveNetworkRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveNetworkResponse\"\xb7\x01\n" +
+	"\x15RemoveNetworkResponse\"\xaa\x03\n" +
+	"\aAddress\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
+	"\x06labels\x18\x03 \x03(\v2\x1d.shoal.v1.Address.LabelsEntryR\x06labels\x12\x14\n" +
+	"\x05addrs\x18\x04 \x03(\tR\x05addrs\x12\x1a\n" +
+	"\bannounce\x18\x05 \x01(\tR\bannounce\x12\x1c\n" +
+	"\tinterface\x18\x06 \x01(\tR\tinterface\x12 \n" +
+	"\vconstraints\x18\a \x03(\tR\vconstraints\x12\x17\n" +
+	"\amove_to\x18\b \x01(\tR\x06moveTo\x12\x14\n" +
+	"\x05moves\x18\t \x01(\x04R\x05moves\x12\x18\n" +
+	"\aversion\x18\n" +
+	" \x01(\x04R\aversion\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\v \x01(\x03R\tcreatedMs\x12/\n" +
+	"\x06status\x18\f \x01(\v2\x17.shoal.v1.AddressStatusR\x06status\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x02\n" +
+	"\rAddressStatus\x12\x18\n" +
+	"\aholders\x18\x01 \x03(\tR\aholders\x12\x1a\n" +
+	"\bstandbys\x18\x02 \x03(\tR\bstandbys\x12>\n" +
+	"\tobstacles\x18\x03 \x03(\v2 .shoal.v1.AddressStatus.ObstacleR\tobstacles\x12\x16\n" +
+	"\x06behind\x18\x04 \x03(\tR\x06behind\x12\x1a\n" +
+	"\bservices\x18\x05 \x03(\tR\bservices\x12\x16\n" +
+	"\x06moving\x18\x06 \x01(\bR\x06moving\x1a0\n" +
+	"\bObstacle\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\"n\n" +
+	"\fAddressState\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04held\x18\x02 \x01(\bR\x04held\x12\x12\n" +
+	"\x04able\x18\x03 \x01(\bR\x04able\x12\x10\n" +
+	"\x03why\x18\x04 \x01(\tR\x03why\x12\x14\n" +
+	"\x05moves\x18\x05 \x01(\x04R\x05moves\"C\n" +
+	"\x14CreateAddressRequest\x12+\n" +
+	"\aaddress\x18\x01 \x01(\v2\x11.shoal.v1.AddressR\aaddress\"D\n" +
+	"\x15CreateAddressResponse\x12+\n" +
+	"\aaddress\x18\x01 \x01(\v2\x11.shoal.v1.AddressR\aaddress\"o\n" +
+	"\x14UpdateAddressRequest\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12+\n" +
+	"\aaddress\x18\x03 \x01(\v2\x11.shoal.v1.AddressR\aaddress\"D\n" +
+	"\x15UpdateAddressResponse\x12+\n" +
+	"\aaddress\x18\x01 \x01(\v2\x11.shoal.v1.AddressR\aaddress\":\n" +
+	"\x12MoveAddressRequest\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"B\n" +
+	"\x13MoveAddressResponse\x12+\n" +
+	"\aaddress\x18\x01 \x01(\v2\x11.shoal.v1.AddressR\aaddress\"*\n" +
+	"\x14ListAddressesRequest\x12\x12\n" +
+	"\x04refs\x18\x01 \x03(\tR\x04refs\"H\n" +
+	"\x15ListAddressesResponse\x12/\n" +
+	"\taddresses\x18\x01 \x03(\v2\x11.shoal.v1.AddressR\taddresses\"(\n" +
+	"\x14RemoveAddressRequest\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
+	"\x15RemoveAddressResponse\"\xb7\x01\n" +
 	"\x15ConnectNetworkRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
@@ -20404,7 +21297,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
 	"\vnodes_since\x18\x03 \x01(\x04R\n" +
-	"nodesSince\"\xec\x04\n" +
+	"nodesSince\"\x9d\x05\n" +
 	"\x13AssignmentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12$\n" +
@@ -20421,7 +21314,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04gone\x18\v \x03(\tR\x04gone\x12\x14\n" +
 	"\x05large\x18\f \x01(\bR\x05large\x129\n" +
 	"\x05hosts\x18\r \x03(\v2#.shoal.v1.AssignmentsResponse.HostsR\x05hosts\x12 \n" +
-	"\tnodes_sum\x18\x0e \x01(\x04H\x00R\bnodesSum\x88\x01\x01\x1a7\n" +
+	"\tnodes_sum\x18\x0e \x01(\x04H\x00R\bnodesSum\x88\x01\x01\x12/\n" +
+	"\taddresses\x18F \x03(\v2\x11.shoal.v1.AddressR\taddresses\x1a7\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodesB\f\n" +
@@ -20441,7 +21335,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xb2\v\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xe8\v\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -20483,7 +21377,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"images_sum\x18\x17 \x01(\x06R\timagesSum\x12+\n" +
 	"\x06images\x18\x18 \x03(\v2\x13.shoal.v1.HeldImageR\x06images\x12A\n" +
 	"\bfindings\x18< \x03(\v2%.shoal.v1.ReportRequest.FindingsEntryR\bfindings\x12%\n" +
-	"\x0evolume_plugins\x18= \x03(\tR\rvolumePlugins\x1aN\n" +
+	"\x0evolume_plugins\x18= \x03(\tR\rvolumePlugins\x124\n" +
+	"\taddresses\x18F \x03(\v2\x16.shoal.v1.AddressStateR\taddresses\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
@@ -21165,13 +22060,18 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\x84#\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\x98&\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
 	"\rRemoveNetwork\x12\x1e.shoal.v1.RemoveNetworkRequest\x1a\x1f.shoal.v1.RemoveNetworkResponse\x12S\n" +
 	"\x0eConnectNetwork\x12\x1f.shoal.v1.ConnectNetworkRequest\x1a .shoal.v1.ConnectNetworkResponse\x12\\\n" +
 	"\x11DisconnectNetwork\x12\".shoal.v1.DisconnectNetworkRequest\x1a#.shoal.v1.DisconnectNetworkResponse\x12P\n" +
+	"\rCreateAddress\x12\x1e.shoal.v1.CreateAddressRequest\x1a\x1f.shoal.v1.CreateAddressResponse\x12P\n" +
+	"\rUpdateAddress\x12\x1e.shoal.v1.UpdateAddressRequest\x1a\x1f.shoal.v1.UpdateAddressResponse\x12J\n" +
+	"\vMoveAddress\x12\x1c.shoal.v1.MoveAddressRequest\x1a\x1d.shoal.v1.MoveAddressResponse\x12P\n" +
+	"\rListAddresses\x12\x1e.shoal.v1.ListAddressesRequest\x1a\x1f.shoal.v1.ListAddressesResponse\x12P\n" +
+	"\rRemoveAddress\x12\x1e.shoal.v1.RemoveAddressRequest\x1a\x1f.shoal.v1.RemoveAddressResponse\x12P\n" +
 	"\rCreateService\x12\x1e.shoal.v1.CreateServiceRequest\x1a\x1f.shoal.v1.CreateServiceResponse\x12P\n" +
 	"\rUpdateService\x12\x1e.shoal.v1.UpdateServiceRequest\x1a\x1f.shoal.v1.UpdateServiceResponse\x12M\n" +
 	"\fListServices\x12\x1d.shoal.v1.ListServicesRequest\x1a\x1e.shoal.v1.ListServicesResponse\x12P\n" +
@@ -21311,7 +22211,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 316)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 331)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -21376,267 +22276,282 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*ListNetworksResponse)(nil),              // 60: shoal.v1.ListNetworksResponse
 	(*RemoveNetworkRequest)(nil),              // 61: shoal.v1.RemoveNetworkRequest
 	(*RemoveNetworkResponse)(nil),             // 62: shoal.v1.RemoveNetworkResponse
-	(*ConnectNetworkRequest)(nil),             // 63: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 64: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 65: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 66: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 67: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 68: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 69: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 70: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 71: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 72: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 73: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 74: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 75: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 76: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 77: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 78: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 79: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 80: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 81: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 82: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 83: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 84: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 85: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 86: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 87: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 88: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 89: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 90: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 91: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 92: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 93: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 94: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 95: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 96: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 97: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 98: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 99: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 100: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 101: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 102: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 103: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 104: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 105: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 106: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 107: shoal.v1.JoinNodeResponse
-	(*Certificate)(nil),                       // 108: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 109: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 110: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 111: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 112: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 113: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 114: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 115: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 116: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 117: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 118: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 119: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 120: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 121: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 122: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 123: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 124: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 125: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 126: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 127: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 128: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 129: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 130: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 131: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 132: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 133: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 134: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 135: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 136: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 137: shoal.v1.TaskBlobsResponse
-	(*Change)(nil),                            // 138: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 139: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 140: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 141: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 142: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 143: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 144: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 145: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 146: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 147: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 148: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 149: shoal.v1.CheckEndpointsResponse
-	(*FindImageRequest)(nil),                  // 150: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 151: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 152: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 153: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 154: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 155: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 156: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 157: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 158: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 159: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 160: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 161: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 162: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 163: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 164: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 165: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 166: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 167: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 168: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 169: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 170: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 171: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 172: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 173: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 174: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 175: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 176: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 177: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 178: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 179: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 180: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 181: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 182: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 183: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 184: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 185: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 186: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 187: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 188: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 189: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 190: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 191: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 192: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 193: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 194: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 195: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 196: shoal.v1.CopyResponse
-	(*KillRequest)(nil),                       // 197: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 198: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 199: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 200: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 201: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 202: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 203: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 204: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 205: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 206: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 207: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 208: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 209: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 210: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 211: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 212: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 213: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 214: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 215: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 216: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 217: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 218: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 219: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 220: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 221: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 222: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 223: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 224: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 225: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 226: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 227: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 228: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 229: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 230: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 231: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 232: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 233: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 234: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 235: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 236: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 237: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 238: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 239: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 240: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 241: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 242: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 243: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 244: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 245: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 246: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 247: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 248: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 249: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 250: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 251: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 252: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 253: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 254: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 255: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 256: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                       // 257: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 258: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 259: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 260: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 261: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 262: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 263: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 264: shoal.v1.DoctorResponse
-	nil,                                       // 265: shoal.v1.Network.LabelsEntry
-	nil,                                       // 266: shoal.v1.Network.OptionsEntry
-	nil,                                       // 267: shoal.v1.Network.ReservedEntry
-	nil,                                       // 268: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 269: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 270: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 271: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 272: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 273: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 274: shoal.v1.ProxyCertificatesResponse.Host
-	(*ProxyChallengesResponse_Challenge)(nil), // 275: shoal.v1.ProxyChallengesResponse.Challenge
-	nil,                                 // 276: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 277: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 278: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 279: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 280: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 281: shoal.v1.Event.AttributesEntry
-	nil,                                 // 282: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 283: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 284: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 285: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 286: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 287: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 288: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 289: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 290: shoal.v1.ReportRequest.FindingsEntry
-	(*ReportRequest_Fault)(nil),         // 291: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 292: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 293: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 294: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Image)(nil),   // 295: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 296: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 297: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 298: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 299: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 300: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 301: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 302: shoal.v1.StatsResponse.Drop
-	(*KernelResponse_Backend)(nil),      // 303: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 304: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 305: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 306: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 307: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 308: shoal.v1.ChangesResponse.Change
-	nil,                                 // 309: shoal.v1.Image.LabelsEntry
-	nil,                                 // 310: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 311: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 312: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 313: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 314: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 315: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 316: shoal.v1.DoctorResponse.Object
+	(*Address)(nil),                           // 63: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 64: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 65: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 66: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 67: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 68: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 69: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 70: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 71: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 72: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 73: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 74: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 75: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 76: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 77: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 78: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 79: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 80: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 81: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 82: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 83: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 84: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 85: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 86: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 87: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 88: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 89: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 90: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 91: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 92: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 93: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 94: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 95: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 96: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 97: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 98: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 99: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 100: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 101: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 102: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 103: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 104: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 105: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 106: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 107: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 108: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 109: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 110: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 111: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 112: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 113: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 114: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 115: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 116: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 117: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 118: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 119: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 120: shoal.v1.JoinNodeResponse
+	(*Certificate)(nil),                       // 121: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 122: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 123: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 124: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 125: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 126: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 127: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 128: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 129: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 130: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 131: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 132: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 133: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 134: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 135: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 136: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 137: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 138: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 139: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 140: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 141: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 142: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 143: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 144: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 145: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 146: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 147: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 148: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 149: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 150: shoal.v1.TaskBlobsResponse
+	(*Change)(nil),                            // 151: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 152: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 153: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 154: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 155: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 156: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 157: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 158: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 159: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 160: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 161: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 162: shoal.v1.CheckEndpointsResponse
+	(*FindImageRequest)(nil),                  // 163: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 164: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 165: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 166: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 167: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 168: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 169: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 170: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 171: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 172: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 173: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 174: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 175: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 176: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 177: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 178: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 179: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 180: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 181: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 182: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 183: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 184: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 185: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 186: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 187: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 188: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 189: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 190: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 191: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 192: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 193: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 194: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 195: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 196: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 197: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 198: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 199: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 200: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 201: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 202: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 203: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 204: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 205: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 206: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 207: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 208: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 209: shoal.v1.CopyResponse
+	(*KillRequest)(nil),                       // 210: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 211: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 212: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 213: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 214: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 215: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 216: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 217: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 218: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 219: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 220: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 221: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 222: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 223: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 224: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 225: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 226: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 227: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 228: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 229: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 230: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 231: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 232: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 233: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 234: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 235: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 236: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 237: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 238: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 239: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 240: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 241: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 242: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 243: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 244: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 245: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 246: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 247: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 248: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 249: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 250: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 251: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 252: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 253: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 254: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 255: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 256: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 257: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 258: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 259: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 260: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 261: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 262: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 263: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 264: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 265: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 266: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 267: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 268: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 269: shoal.v1.InfoResponse
+	(*InitRequest)(nil),                       // 270: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 271: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 272: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 273: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 274: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 275: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 276: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 277: shoal.v1.DoctorResponse
+	nil,                                       // 278: shoal.v1.Network.LabelsEntry
+	nil,                                       // 279: shoal.v1.Network.OptionsEntry
+	nil,                                       // 280: shoal.v1.Network.ReservedEntry
+	nil,                                       // 281: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 282: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 283: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 284: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 285: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 286: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 287: shoal.v1.ProxyCertificatesResponse.Host
+	(*ProxyChallengesResponse_Challenge)(nil), // 288: shoal.v1.ProxyChallengesResponse.Challenge
+	nil,                                 // 289: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 290: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 291: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 292: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 293: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 294: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),      // 295: shoal.v1.AddressStatus.Obstacle
+	nil,                                 // 296: shoal.v1.Event.AttributesEntry
+	nil,                                 // 297: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 298: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 299: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 300: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 301: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 302: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 303: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 304: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 305: shoal.v1.ReportRequest.FindingsEntry
+	(*ReportRequest_Fault)(nil),         // 306: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 307: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 308: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 309: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Image)(nil),   // 310: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 311: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 312: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 313: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 314: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 315: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 316: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 317: shoal.v1.StatsResponse.Drop
+	(*KernelResponse_Backend)(nil),      // 318: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 319: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 320: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 321: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 322: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 323: shoal.v1.ChangesResponse.Change
+	nil,                                 // 324: shoal.v1.Image.LabelsEntry
+	nil,                                 // 325: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 326: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 327: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 328: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 329: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 330: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 331: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	265, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	266, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	267, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	278, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	279, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	280, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
 	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	268, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	281, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -21644,12 +22559,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	269, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	282, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	270, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	271, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	272, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	273, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	283, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	284, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	285, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	286, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -21664,8 +22579,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	20,  // 29: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	19,  // 30: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	20,  // 31: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	274, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	275, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	287, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	288, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	17,  // 34: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
 	40,  // 35: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
 	16,  // 36: shoal.v1.Service.ports:type_name -> shoal.v1.Port
@@ -21679,383 +22594,404 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	43,  // 44: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	46,  // 45: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	42,  // 46: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	276, // 47: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	277, // 48: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	289, // 47: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	290, // 48: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 49: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	42,  // 50: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	49,  // 51: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
 	50,  // 52: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
 	50,  // 53: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	83,  // 54: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	85,  // 55: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	278, // 56: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	279, // 57: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	280, // 58: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	96,  // 54: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	98,  // 55: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	291, // 56: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	292, // 57: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	293, // 58: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
 	1,   // 59: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 60: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	47,  // 61: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	41,  // 62: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	47,  // 63: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	41,  // 64: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	41,  // 65: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	47,  // 66: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	281, // 67: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	17,  // 68: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 69: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 70: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 71: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	41,  // 72: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 73: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 74: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 75: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	47,  // 76: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	47,  // 77: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	46,  // 78: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	46,  // 79: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	47,  // 80: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	47,  // 81: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 82: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	98,  // 83: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 84: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 85: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	47,  // 86: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	79,  // 87: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	63,  // 88: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	65,  // 89: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	87,  // 90: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	89,  // 91: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	47,  // 92: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	282, // 93: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 94: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	47,  // 95: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	48,  // 96: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	283, // 97: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	48,  // 98: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	48,  // 99: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	49,  // 100: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	48,  // 101: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	48,  // 102: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	108, // 103: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	143, // 104: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	111, // 105: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	108, // 106: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	111, // 107: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	48,  // 108: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	284, // 109: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	284, // 110: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 111: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 112: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	285, // 113: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 114: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 115: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 116: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 117: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 118: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	57,  // 119: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 120: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 121: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 122: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 123: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	138, // 124: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	286, // 125: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	47,  // 126: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 127: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	41,  // 128: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	48,  // 129: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	49,  // 130: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	19,  // 131: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	143, // 132: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	287, // 133: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	144, // 134: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 135: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	288, // 136: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	291, // 137: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	289, // 138: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 139: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	146, // 140: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	290, // 141: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	292, // 142: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	152, // 143: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	153, // 144: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	154, // 145: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	293, // 146: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	153, // 147: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	152, // 148: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	294, // 149: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	153, // 150: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	295, // 151: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	296, // 152: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	297, // 153: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	167, // 154: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	171, // 155: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	42,  // 156: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	299, // 157: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	171, // 158: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	47,  // 159: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	177, // 160: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 161: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	47,  // 162: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	300, // 163: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	70,  // 164: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	301, // 165: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	302, // 166: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	304, // 167: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	305, // 168: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	306, // 169: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	307, // 170: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	194, // 171: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	12,  // 172: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	308, // 173: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	45,  // 174: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	309, // 175: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	215, // 176: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	220, // 177: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	220, // 178: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	215, // 179: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	310, // 180: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	311, // 181: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	239, // 182: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	312, // 183: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	313, // 184: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	239, // 185: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	314, // 186: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	48,  // 187: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	48,  // 188: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	48,  // 189: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	48,  // 190: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	315, // 191: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	316, // 192: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	45,  // 193: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	42,  // 194: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	298, // 195: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	303, // 196: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	194, // 197: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 198: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	57,  // 199: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	59,  // 200: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	61,  // 201: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	63,  // 202: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	65,  // 203: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	71,  // 204: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	73,  // 205: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	75,  // 206: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	77,  // 207: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	79,  // 208: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	81,  // 209: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	83,  // 210: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	85,  // 211: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	87,  // 212: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	89,  // 213: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	126, // 214: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	128, // 215: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	130, // 216: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	132, // 217: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	134, // 218: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	136, // 219: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	155, // 220: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	157, // 221: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 222: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 223: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 224: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 225: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 226: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 227: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 228: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	139, // 229: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	100, // 230: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	102, // 231: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	104, // 232: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	69,  // 233: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	67,  // 234: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	51,  // 235: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	53,  // 236: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	114, // 237: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	116, // 238: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	118, // 239: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	122, // 240: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 241: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	120, // 242: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	213, // 243: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	109, // 244: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	112, // 245: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	106, // 246: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	124, // 247: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	141, // 248: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	145, // 249: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	148, // 250: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	150, // 251: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	159, // 252: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	90,  // 253: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	92,  // 254: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	94,  // 255: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	96,  // 256: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	55,  // 257: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	216, // 258: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	218, // 259: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	221, // 260: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	223, // 261: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	225, // 262: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	226, // 263: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	228, // 264: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	230, // 265: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	232, // 266: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	234, // 267: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	236, // 268: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	237, // 269: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	180, // 270: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	182, // 271: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	240, // 272: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	242, // 273: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	244, // 274: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	246, // 275: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	248, // 276: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	250, // 277: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	188, // 278: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	189, // 279: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	195, // 280: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	192, // 281: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	211, // 282: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	197, // 283: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	199, // 284: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	201, // 285: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	203, // 286: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	205, // 287: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	207, // 288: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	209, // 289: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	173, // 290: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	175, // 291: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	69,  // 292: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	178, // 293: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	184, // 294: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	186, // 295: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	168, // 296: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	169, // 297: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	165, // 298: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	161, // 299: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	163, // 300: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	263, // 301: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	255, // 302: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	257, // 303: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	259, // 304: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	261, // 305: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	263, // 306: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	253, // 307: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	252, // 308: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	58,  // 309: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	60,  // 310: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	62,  // 311: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	64,  // 312: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	66,  // 313: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	72,  // 314: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	74,  // 315: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	76,  // 316: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	78,  // 317: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	80,  // 318: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	82,  // 319: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	84,  // 320: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	86,  // 321: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	88,  // 322: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	99,  // 323: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	127, // 324: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	129, // 325: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	131, // 326: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	133, // 327: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	135, // 328: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	137, // 329: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	156, // 330: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	158, // 331: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 332: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 333: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 334: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 335: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 336: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 337: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 338: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	140, // 339: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	101, // 340: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	103, // 341: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	105, // 342: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	70,  // 343: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	68,  // 344: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	52,  // 345: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	54,  // 346: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	115, // 347: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	117, // 348: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	119, // 349: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	123, // 350: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 351: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	121, // 352: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	214, // 353: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	110, // 354: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	113, // 355: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	107, // 356: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	125, // 357: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	142, // 358: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	147, // 359: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	149, // 360: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	151, // 361: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	160, // 362: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	91,  // 363: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	93,  // 364: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	95,  // 365: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	97,  // 366: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	56,  // 367: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	217, // 368: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	219, // 369: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	222, // 370: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	224, // 371: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	227, // 372: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	227, // 373: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	229, // 374: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	231, // 375: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	233, // 376: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	235, // 377: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	219, // 378: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	238, // 379: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	181, // 380: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	183, // 381: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	241, // 382: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	243, // 383: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	245, // 384: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	247, // 385: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	249, // 386: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	251, // 387: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	191, // 388: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	190, // 389: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	196, // 390: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	193, // 391: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	212, // 392: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	198, // 393: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	200, // 394: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	202, // 395: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	204, // 396: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	206, // 397: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	208, // 398: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	210, // 399: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	174, // 400: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	176, // 401: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	70,  // 402: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	179, // 403: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	185, // 404: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	187, // 405: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	172, // 406: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	170, // 407: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	166, // 408: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	162, // 409: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	164, // 410: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	264, // 411: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	256, // 412: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	258, // 413: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	260, // 414: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	262, // 415: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	264, // 416: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	254, // 417: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	258, // 418: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	309, // [309:419] is the sub-list for method output_type
-	199, // [199:309] is the sub-list for method input_type
-	199, // [199:199] is the sub-list for extension type_name
-	199, // [199:199] is the sub-list for extension extendee
-	0,   // [0:199] is the sub-list for field type_name
+	294, // 61: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	64,  // 62: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	295, // 63: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	63,  // 64: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	63,  // 65: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	63,  // 66: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	63,  // 67: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	63,  // 68: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	63,  // 69: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	47,  // 70: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	41,  // 71: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	47,  // 72: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	41,  // 73: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	41,  // 74: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	47,  // 75: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	296, // 76: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	17,  // 77: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 78: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 79: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 80: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	41,  // 81: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 82: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 83: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 84: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	47,  // 85: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	47,  // 86: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	46,  // 87: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	46,  // 88: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	47,  // 89: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	47,  // 90: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 91: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	111, // 92: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 93: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 94: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	47,  // 95: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	92,  // 96: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	76,  // 97: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	78,  // 98: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	100, // 99: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	102, // 100: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	47,  // 101: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	297, // 102: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 103: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	47,  // 104: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	48,  // 105: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	298, // 106: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	48,  // 107: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 108: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	49,  // 109: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	48,  // 110: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 111: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	121, // 112: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	156, // 113: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	124, // 114: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	121, // 115: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	124, // 116: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	48,  // 117: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	299, // 118: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	299, // 119: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 120: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 121: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	300, // 122: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 123: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 124: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 125: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 126: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 127: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	57,  // 128: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 129: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 130: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 131: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 132: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	151, // 133: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	301, // 134: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	47,  // 135: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 136: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	41,  // 137: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	48,  // 138: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	49,  // 139: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	19,  // 140: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	156, // 141: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	302, // 142: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	63,  // 143: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	157, // 144: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 145: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	303, // 146: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	306, // 147: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	304, // 148: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 149: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	159, // 150: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	305, // 151: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	65,  // 152: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	307, // 153: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	165, // 154: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	166, // 155: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	167, // 156: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	308, // 157: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	166, // 158: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	165, // 159: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	309, // 160: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	166, // 161: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	310, // 162: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	311, // 163: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	312, // 164: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	180, // 165: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	184, // 166: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	42,  // 167: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	314, // 168: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	184, // 169: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	47,  // 170: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	190, // 171: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 172: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	47,  // 173: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	315, // 174: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	83,  // 175: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	316, // 176: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	317, // 177: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	319, // 178: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	320, // 179: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	321, // 180: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	322, // 181: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	207, // 182: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	12,  // 183: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	323, // 184: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	45,  // 185: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	324, // 186: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	228, // 187: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	233, // 188: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	233, // 189: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	228, // 190: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	325, // 191: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	326, // 192: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	252, // 193: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	327, // 194: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	328, // 195: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	252, // 196: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	329, // 197: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	48,  // 198: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 199: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	48,  // 200: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	48,  // 201: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	330, // 202: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	331, // 203: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	45,  // 204: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	42,  // 205: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	313, // 206: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	318, // 207: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	207, // 208: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 209: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	57,  // 210: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	59,  // 211: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	61,  // 212: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	76,  // 213: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	78,  // 214: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	66,  // 215: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	68,  // 216: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	70,  // 217: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	72,  // 218: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	74,  // 219: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	84,  // 220: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	86,  // 221: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	88,  // 222: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	90,  // 223: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	92,  // 224: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	94,  // 225: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	96,  // 226: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	98,  // 227: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	100, // 228: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	102, // 229: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	139, // 230: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	141, // 231: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	143, // 232: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	145, // 233: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	147, // 234: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	149, // 235: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	168, // 236: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	170, // 237: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 238: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 239: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 240: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 241: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 242: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 243: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 244: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	152, // 245: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	113, // 246: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	115, // 247: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	117, // 248: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	82,  // 249: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	80,  // 250: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	51,  // 251: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	53,  // 252: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	127, // 253: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	129, // 254: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	131, // 255: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	135, // 256: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 257: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	133, // 258: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	226, // 259: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	122, // 260: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	125, // 261: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	119, // 262: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	137, // 263: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	154, // 264: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	158, // 265: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	161, // 266: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	163, // 267: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	172, // 268: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	103, // 269: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	105, // 270: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	107, // 271: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	109, // 272: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	55,  // 273: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	229, // 274: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	231, // 275: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	234, // 276: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	236, // 277: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	238, // 278: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	239, // 279: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	241, // 280: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	243, // 281: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	245, // 282: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	247, // 283: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	249, // 284: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	250, // 285: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	193, // 286: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	195, // 287: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	253, // 288: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	255, // 289: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	257, // 290: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	259, // 291: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	261, // 292: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	263, // 293: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	201, // 294: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	202, // 295: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	208, // 296: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	205, // 297: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	224, // 298: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	210, // 299: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	212, // 300: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	214, // 301: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	216, // 302: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	218, // 303: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	220, // 304: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	222, // 305: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	186, // 306: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	188, // 307: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	82,  // 308: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	191, // 309: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	197, // 310: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	199, // 311: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	181, // 312: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	182, // 313: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	178, // 314: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	174, // 315: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	176, // 316: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	276, // 317: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	268, // 318: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	270, // 319: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	272, // 320: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	274, // 321: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	276, // 322: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	266, // 323: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	265, // 324: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	58,  // 325: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	60,  // 326: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	62,  // 327: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	77,  // 328: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	79,  // 329: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	67,  // 330: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	69,  // 331: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	71,  // 332: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	73,  // 333: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	75,  // 334: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	85,  // 335: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	87,  // 336: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	89,  // 337: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	91,  // 338: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	93,  // 339: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	95,  // 340: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	97,  // 341: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	99,  // 342: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	101, // 343: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	112, // 344: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	140, // 345: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	142, // 346: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	144, // 347: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	146, // 348: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	148, // 349: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	150, // 350: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	169, // 351: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	171, // 352: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 353: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 354: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 355: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 356: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 357: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 358: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 359: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	153, // 360: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	114, // 361: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	116, // 362: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	118, // 363: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	83,  // 364: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	81,  // 365: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	52,  // 366: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	54,  // 367: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	128, // 368: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	130, // 369: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	132, // 370: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	136, // 371: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 372: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	134, // 373: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	227, // 374: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	123, // 375: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	126, // 376: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	120, // 377: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	138, // 378: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	155, // 379: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	160, // 380: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	162, // 381: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	164, // 382: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	173, // 383: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	104, // 384: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	106, // 385: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	108, // 386: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	110, // 387: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	56,  // 388: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	230, // 389: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	232, // 390: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	235, // 391: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	237, // 392: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	240, // 393: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	240, // 394: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	242, // 395: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	244, // 396: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	246, // 397: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	248, // 398: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	232, // 399: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	251, // 400: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	194, // 401: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	196, // 402: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	254, // 403: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	256, // 404: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	258, // 405: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	260, // 406: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	262, // 407: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	264, // 408: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	204, // 409: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	203, // 410: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	209, // 411: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	206, // 412: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	225, // 413: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	211, // 414: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	213, // 415: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	215, // 416: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	217, // 417: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	219, // 418: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	221, // 419: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	223, // 420: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	187, // 421: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	189, // 422: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	83,  // 423: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	192, // 424: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	198, // 425: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	200, // 426: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	185, // 427: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	183, // 428: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	179, // 429: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	175, // 430: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	177, // 431: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	277, // 432: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	269, // 433: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	271, // 434: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	273, // 435: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	275, // 436: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	277, // 437: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	267, // 438: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	271, // 439: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	325, // [325:440] is the sub-list for method output_type
+	210, // [210:325] is the sub-list for method input_type
+	210, // [210:210] is the sub-list for extension type_name
+	210, // [210:210] is the sub-list for extension extendee
+	0,   // [0:210] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -22069,9 +23005,9 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[72].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[88].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[93].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[85].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[101].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[106].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -22079,39 +23015,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[101].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[187].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[114].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[154].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[200].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[190].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[203].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[194].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[207].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[195].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[208].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[300].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[315].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   316,
+			NumMessages:   331,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

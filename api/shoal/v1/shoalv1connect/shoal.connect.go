@@ -60,6 +60,16 @@ const (
 	// ControlDisconnectNetworkProcedure is the fully-qualified name of the Control's DisconnectNetwork
 	// RPC.
 	ControlDisconnectNetworkProcedure = "/shoal.v1.Control/DisconnectNetwork"
+	// ControlCreateAddressProcedure is the fully-qualified name of the Control's CreateAddress RPC.
+	ControlCreateAddressProcedure = "/shoal.v1.Control/CreateAddress"
+	// ControlUpdateAddressProcedure is the fully-qualified name of the Control's UpdateAddress RPC.
+	ControlUpdateAddressProcedure = "/shoal.v1.Control/UpdateAddress"
+	// ControlMoveAddressProcedure is the fully-qualified name of the Control's MoveAddress RPC.
+	ControlMoveAddressProcedure = "/shoal.v1.Control/MoveAddress"
+	// ControlListAddressesProcedure is the fully-qualified name of the Control's ListAddresses RPC.
+	ControlListAddressesProcedure = "/shoal.v1.Control/ListAddresses"
+	// ControlRemoveAddressProcedure is the fully-qualified name of the Control's RemoveAddress RPC.
+	ControlRemoveAddressProcedure = "/shoal.v1.Control/RemoveAddress"
 	// ControlCreateServiceProcedure is the fully-qualified name of the Control's CreateService RPC.
 	ControlCreateServiceProcedure = "/shoal.v1.Control/CreateService"
 	// ControlUpdateServiceProcedure is the fully-qualified name of the Control's UpdateService RPC.
@@ -282,6 +292,13 @@ type ControlClient interface {
 	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
 	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
 	DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error)
+	// Floating addresses. A change returns when it is stored; ListAddresses tells how far the nodes are.
+	CreateAddress(context.Context, *connect.Request[v1.CreateAddressRequest]) (*connect.Response[v1.CreateAddressResponse], error)
+	UpdateAddress(context.Context, *connect.Request[v1.UpdateAddressRequest]) (*connect.Response[v1.UpdateAddressResponse], error)
+	MoveAddress(context.Context, *connect.Request[v1.MoveAddressRequest]) (*connect.Response[v1.MoveAddressResponse], error)
+	ListAddresses(context.Context, *connect.Request[v1.ListAddressesRequest]) (*connect.Response[v1.ListAddressesResponse], error)
+	// Returns when no node that reports to the leader has the address.
+	RemoveAddress(context.Context, *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error)
 	CreateService(context.Context, *connect.Request[v1.CreateServiceRequest]) (*connect.Response[v1.CreateServiceResponse], error)
 	UpdateService(context.Context, *connect.Request[v1.UpdateServiceRequest]) (*connect.Response[v1.UpdateServiceResponse], error)
 	ListServices(context.Context, *connect.Request[v1.ListServicesRequest]) (*connect.Response[v1.ListServicesResponse], error)
@@ -405,6 +422,36 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlDisconnectNetworkProcedure,
 			connect.WithSchema(controlMethods.ByName("DisconnectNetwork")),
+			connect.WithClientOptions(opts...),
+		),
+		createAddress: connect.NewClient[v1.CreateAddressRequest, v1.CreateAddressResponse](
+			httpClient,
+			baseURL+ControlCreateAddressProcedure,
+			connect.WithSchema(controlMethods.ByName("CreateAddress")),
+			connect.WithClientOptions(opts...),
+		),
+		updateAddress: connect.NewClient[v1.UpdateAddressRequest, v1.UpdateAddressResponse](
+			httpClient,
+			baseURL+ControlUpdateAddressProcedure,
+			connect.WithSchema(controlMethods.ByName("UpdateAddress")),
+			connect.WithClientOptions(opts...),
+		),
+		moveAddress: connect.NewClient[v1.MoveAddressRequest, v1.MoveAddressResponse](
+			httpClient,
+			baseURL+ControlMoveAddressProcedure,
+			connect.WithSchema(controlMethods.ByName("MoveAddress")),
+			connect.WithClientOptions(opts...),
+		),
+		listAddresses: connect.NewClient[v1.ListAddressesRequest, v1.ListAddressesResponse](
+			httpClient,
+			baseURL+ControlListAddressesProcedure,
+			connect.WithSchema(controlMethods.ByName("ListAddresses")),
+			connect.WithClientOptions(opts...),
+		),
+		removeAddress: connect.NewClient[v1.RemoveAddressRequest, v1.RemoveAddressResponse](
+			httpClient,
+			baseURL+ControlRemoveAddressProcedure,
+			connect.WithSchema(controlMethods.ByName("RemoveAddress")),
 			connect.WithClientOptions(opts...),
 		),
 		createService: connect.NewClient[v1.CreateServiceRequest, v1.CreateServiceResponse](
@@ -741,6 +788,11 @@ type controlClient struct {
 	removeNetwork     *connect.Client[v1.RemoveNetworkRequest, v1.RemoveNetworkResponse]
 	connectNetwork    *connect.Client[v1.ConnectNetworkRequest, v1.ConnectNetworkResponse]
 	disconnectNetwork *connect.Client[v1.DisconnectNetworkRequest, v1.DisconnectNetworkResponse]
+	createAddress     *connect.Client[v1.CreateAddressRequest, v1.CreateAddressResponse]
+	updateAddress     *connect.Client[v1.UpdateAddressRequest, v1.UpdateAddressResponse]
+	moveAddress       *connect.Client[v1.MoveAddressRequest, v1.MoveAddressResponse]
+	listAddresses     *connect.Client[v1.ListAddressesRequest, v1.ListAddressesResponse]
+	removeAddress     *connect.Client[v1.RemoveAddressRequest, v1.RemoveAddressResponse]
 	createService     *connect.Client[v1.CreateServiceRequest, v1.CreateServiceResponse]
 	updateService     *connect.Client[v1.UpdateServiceRequest, v1.UpdateServiceResponse]
 	listServices      *connect.Client[v1.ListServicesRequest, v1.ListServicesResponse]
@@ -820,6 +872,31 @@ func (c *controlClient) ConnectNetwork(ctx context.Context, req *connect.Request
 // DisconnectNetwork calls shoal.v1.Control.DisconnectNetwork.
 func (c *controlClient) DisconnectNetwork(ctx context.Context, req *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error) {
 	return c.disconnectNetwork.CallUnary(ctx, req)
+}
+
+// CreateAddress calls shoal.v1.Control.CreateAddress.
+func (c *controlClient) CreateAddress(ctx context.Context, req *connect.Request[v1.CreateAddressRequest]) (*connect.Response[v1.CreateAddressResponse], error) {
+	return c.createAddress.CallUnary(ctx, req)
+}
+
+// UpdateAddress calls shoal.v1.Control.UpdateAddress.
+func (c *controlClient) UpdateAddress(ctx context.Context, req *connect.Request[v1.UpdateAddressRequest]) (*connect.Response[v1.UpdateAddressResponse], error) {
+	return c.updateAddress.CallUnary(ctx, req)
+}
+
+// MoveAddress calls shoal.v1.Control.MoveAddress.
+func (c *controlClient) MoveAddress(ctx context.Context, req *connect.Request[v1.MoveAddressRequest]) (*connect.Response[v1.MoveAddressResponse], error) {
+	return c.moveAddress.CallUnary(ctx, req)
+}
+
+// ListAddresses calls shoal.v1.Control.ListAddresses.
+func (c *controlClient) ListAddresses(ctx context.Context, req *connect.Request[v1.ListAddressesRequest]) (*connect.Response[v1.ListAddressesResponse], error) {
+	return c.listAddresses.CallUnary(ctx, req)
+}
+
+// RemoveAddress calls shoal.v1.Control.RemoveAddress.
+func (c *controlClient) RemoveAddress(ctx context.Context, req *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error) {
+	return c.removeAddress.CallUnary(ctx, req)
 }
 
 // CreateService calls shoal.v1.Control.CreateService.
@@ -1099,6 +1176,13 @@ type ControlHandler interface {
 	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
 	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
 	DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error)
+	// Floating addresses. A change returns when it is stored; ListAddresses tells how far the nodes are.
+	CreateAddress(context.Context, *connect.Request[v1.CreateAddressRequest]) (*connect.Response[v1.CreateAddressResponse], error)
+	UpdateAddress(context.Context, *connect.Request[v1.UpdateAddressRequest]) (*connect.Response[v1.UpdateAddressResponse], error)
+	MoveAddress(context.Context, *connect.Request[v1.MoveAddressRequest]) (*connect.Response[v1.MoveAddressResponse], error)
+	ListAddresses(context.Context, *connect.Request[v1.ListAddressesRequest]) (*connect.Response[v1.ListAddressesResponse], error)
+	// Returns when no node that reports to the leader has the address.
+	RemoveAddress(context.Context, *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error)
 	CreateService(context.Context, *connect.Request[v1.CreateServiceRequest]) (*connect.Response[v1.CreateServiceResponse], error)
 	UpdateService(context.Context, *connect.Request[v1.UpdateServiceRequest]) (*connect.Response[v1.UpdateServiceResponse], error)
 	ListServices(context.Context, *connect.Request[v1.ListServicesRequest]) (*connect.Response[v1.ListServicesResponse], error)
@@ -1218,6 +1302,36 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlDisconnectNetworkProcedure,
 		svc.DisconnectNetwork,
 		connect.WithSchema(controlMethods.ByName("DisconnectNetwork")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlCreateAddressHandler := connect.NewUnaryHandler(
+		ControlCreateAddressProcedure,
+		svc.CreateAddress,
+		connect.WithSchema(controlMethods.ByName("CreateAddress")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlUpdateAddressHandler := connect.NewUnaryHandler(
+		ControlUpdateAddressProcedure,
+		svc.UpdateAddress,
+		connect.WithSchema(controlMethods.ByName("UpdateAddress")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlMoveAddressHandler := connect.NewUnaryHandler(
+		ControlMoveAddressProcedure,
+		svc.MoveAddress,
+		connect.WithSchema(controlMethods.ByName("MoveAddress")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListAddressesHandler := connect.NewUnaryHandler(
+		ControlListAddressesProcedure,
+		svc.ListAddresses,
+		connect.WithSchema(controlMethods.ByName("ListAddresses")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRemoveAddressHandler := connect.NewUnaryHandler(
+		ControlRemoveAddressProcedure,
+		svc.RemoveAddress,
+		connect.WithSchema(controlMethods.ByName("RemoveAddress")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlCreateServiceHandler := connect.NewUnaryHandler(
@@ -1556,6 +1670,16 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlConnectNetworkHandler.ServeHTTP(w, r)
 		case ControlDisconnectNetworkProcedure:
 			controlDisconnectNetworkHandler.ServeHTTP(w, r)
+		case ControlCreateAddressProcedure:
+			controlCreateAddressHandler.ServeHTTP(w, r)
+		case ControlUpdateAddressProcedure:
+			controlUpdateAddressHandler.ServeHTTP(w, r)
+		case ControlMoveAddressProcedure:
+			controlMoveAddressHandler.ServeHTTP(w, r)
+		case ControlListAddressesProcedure:
+			controlListAddressesHandler.ServeHTTP(w, r)
+		case ControlRemoveAddressProcedure:
+			controlRemoveAddressHandler.ServeHTTP(w, r)
 		case ControlCreateServiceProcedure:
 			controlCreateServiceHandler.ServeHTTP(w, r)
 		case ControlUpdateServiceProcedure:
@@ -1691,6 +1815,26 @@ func (UnimplementedControlHandler) ConnectNetwork(context.Context, *connect.Requ
 
 func (UnimplementedControlHandler) DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.DisconnectNetwork is not implemented"))
+}
+
+func (UnimplementedControlHandler) CreateAddress(context.Context, *connect.Request[v1.CreateAddressRequest]) (*connect.Response[v1.CreateAddressResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.CreateAddress is not implemented"))
+}
+
+func (UnimplementedControlHandler) UpdateAddress(context.Context, *connect.Request[v1.UpdateAddressRequest]) (*connect.Response[v1.UpdateAddressResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateAddress is not implemented"))
+}
+
+func (UnimplementedControlHandler) MoveAddress(context.Context, *connect.Request[v1.MoveAddressRequest]) (*connect.Response[v1.MoveAddressResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.MoveAddress is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListAddresses(context.Context, *connect.Request[v1.ListAddressesRequest]) (*connect.Response[v1.ListAddressesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListAddresses is not implemented"))
+}
+
+func (UnimplementedControlHandler) RemoveAddress(context.Context, *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RemoveAddress is not implemented"))
 }
 
 func (UnimplementedControlHandler) CreateService(context.Context, *connect.Request[v1.CreateServiceRequest]) (*connect.Response[v1.CreateServiceResponse], error) {

@@ -37,7 +37,7 @@ var flagSamples = map[string][]string{
 		"type=tmpfs,target=/t,tmpfs-size=1m,tmpfs-mode=700",
 	},
 	"tmpfs":   {"/t:noexec"},
-	"publish": {"published=53,target=54,protocol=udp,mode=host,addr=192.0.2.7", "target=80,nat=true"},
+	"publish": {"published=53,target=54,protocol=udp,mode=host,addr=192.0.2.7", "target=80,nat=true", "public:443:8443"},
 	"network": {"name=other,alias=www,ip=192.0.2.7"},
 	"secret":  {"source=pw,target=file,uid=7,gid=8,mode=0400"},
 	"config":  {"source=site,target=/file,uid=7,gid=8,mode=0400"},

@@ -47,7 +47,7 @@ var exceptions = []struct {
 	{"Task.Container.Mounts.CreateSrc", viaFlags | viaStack, "only 'run --volume' and Docker's API set it"},
 
 	// Docker's services lack these.
-	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr", viaDocker, "Swarm lacks it"},
+	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
 	{"Routes", viaDocker, "Swarm lacks it"},
 	{"Attach ListenTimeout Ports.NAT", viaDocker | viaStack, "Swarm and Compose lack it"},
 	{"Task.Container.Privileged Task.Container.Devices Task.Container.ShmSize Task.Container.Pull", viaDocker,

@@ -9,13 +9,13 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// portSettings are about published ports.
+// portSettings are about published ports and floating addresses.
 var portSettings = []setting{
 	list{
 		name: "publish", short: "p", on: tasks, attached: true,
 		help: "publish a port or a range: TARGET, PUBLISHED:TARGET or ADDRESS:PUBLISHED:TARGET, with an optional " +
 			"/PROTOCOL; or published=PORT,target=PORT with protocol=tcp|udp|sctp, mode=ingress|host|local " +
-			"or nat=true, separated by commas (repeatable)",
+			"or nat=true, separated by commas; ADDRESS may be the name of a floating address (repeatable)",
 		run: variant{help: "publish a port of the task on its node: TARGET, PUBLISHED:TARGET or " +
 			"ADDRESS:PUBLISHED:TARGET, with an optional /PROTOCOL (repeatable)"},
 		add: variant{help: "add or update a published port, as in 'svc create --publish'"},
@@ -24,6 +24,14 @@ var portSettings = []setting{
 		},
 		put:    addPorts,
 		remove: func(d *draft, ports []string) error { return d.RemovePorts(ports) },
+	},
+	value[string]{
+		name: "egress", help: "floating address that the service's connections to the outside come from, like public",
+		update: variant{help: "floating address that the service's connections to the outside come from; '' for none"},
+		set: func(d *draft, name string) error {
+			d.Spec.Egress = name
+			return nil
+		},
 	},
 }
 

@@ -65,7 +65,8 @@ services:
       update_config: &policy
         {parallelism: 7, delay: 7s, monitor: 8s, max_failure_ratio: 0.5, failure_action: continue, order: start-first}
       rollback_config: *policy
-      x-shoal: {lb: hash, affinity: client-ip, weight-label: node.labels.w, prefer: node, on-missing-volume: empty}
+      x-shoal: {lb: hash, affinity: client-ip, weight-label: node.labels.w, prefer: node, on-missing-volume: empty,
+        egress: public, publish: ["public:8443:8443"]}
 networks: {app: {}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {pw: {external: true}}

@@ -1,0 +1,137 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// releaseTimeout bounds the wait for the holders of a removed address.
+const releaseTimeout = 20 * time.Second
+
+func (s *service) changeAddress(ctx context.Context, c state.ChangeAddress) (*shoalv1.Address, error) {
+	res, err := s.m.Propose(ctx, state.Command{ChangeAddress: &c})
+	if err != nil {
+		return nil, err
+	}
+	return api.Address(*res.Address), nil
+}
+
+// CreateAddress creates a floating address.
+func (s *service) CreateAddress(
+	ctx context.Context, req *connect.Request[shoalv1.CreateAddressRequest],
+) (*connect.Response[shoalv1.CreateAddressResponse], error) {
+	a, err := api.ToAddress(req.Msg.GetAddress())
+	if err != nil {
+		return nil, invalid(err)
+	}
+	a.ID, a.Created = requestID(a.ID, req.Header()), time.Now().UnixMilli()
+	res, err := s.createOnce(ctx, req.Header(), state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}}, s.m.Propose)
+	if err := s.unlessMade(err, func(st *state.State) bool {
+		v, err := st.Address(a.ID)
+		res.Address = &v
+		return err == nil && v.ID == a.ID && v.Name == a.Name
+	}); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&shoalv1.CreateAddressResponse{Address: api.Address(*res.Address)}), nil
+}
+
+// UpdateAddress replaces the settings of a floating address.
+func (s *service) UpdateAddress(
+	ctx context.Context, req *connect.Request[shoalv1.UpdateAddressRequest],
+) (*connect.Response[shoalv1.UpdateAddressResponse], error) {
+	if req.Msg.GetAddress() == nil {
+		return nil, invalid(errors.New("update of an address: no settings are given"))
+	}
+	a, err := api.ToAddress(req.Msg.GetAddress())
+	if err != nil {
+		return nil, invalid(err)
+	}
+	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), Version: req.Msg.GetVersion(), Update: &a})
+	return connect.NewResponse(&shoalv1.UpdateAddressResponse{Address: now}), err
+}
+
+// MoveAddress asks a node to take a floating address over.
+func (s *service) MoveAddress(
+	ctx context.Context, req *connect.Request[shoalv1.MoveAddressRequest],
+) (*connect.Response[shoalv1.MoveAddressResponse], error) {
+	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), MoveTo: req.Msg.GetNode()})
+	return connect.NewResponse(&shoalv1.MoveAddressResponse{Address: now}), err
+}
+
+// RemoveAddress removes a floating address, and waits until its holders have released it.
+func (s *service) RemoveAddress(
+	ctx context.Context, req *connect.Request[shoalv1.RemoveAddressRequest],
+) (*connect.Response[shoalv1.RemoveAddressResponse], error) {
+	a, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), Remove: true})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	for node := s.stillHolds(a.GetId()); node != "" && s.m.IsLeader(); node = s.stillHolds(a.GetId()) {
+		if !sleep.For(ctx, 20*time.Millisecond) {
+			return nil, connect.NewError(connect.CodeDeadlineExceeded, fmt.Errorf(
+				"address %s was removed, but node %s still has it: run 'shoal doctor' there", a.GetName(), node))
+		}
+	}
+	return connect.NewResponse(&shoalv1.RemoveAddressResponse{}), nil
+}
+
+// stillHolds returns the name of a ready node that last reported holding an address, or "".
+func (s *service) stillHolds(address string) (name string) {
+	reports := s.m.holdings.of(address)
+	s.m.fsm.read(func(st *state.State) {
+		for id, r := range reports {
+			if n, ok := st.NodeByID(id); ok && r.GetHeld() && n.Status == spec.NodeReady {
+				name = n.Name
+			}
+		}
+	})
+	return name
+}
+
+// ListAddresses returns floating addresses with what the nodes have reported of them.
+func (s *service) ListAddresses(
+	ctx context.Context, req *connect.Request[shoalv1.ListAddressesRequest],
+) (*connect.Response[shoalv1.ListAddressesResponse], error) {
+	if err := s.m.awaitReports(ctx); err != nil {
+		return nil, err
+	}
+	resp := &shoalv1.ListAddressesResponse{}
+	err := s.read(func(st *state.State) error {
+		list, err := pick(req.Msg.GetRefs(), func() []spec.Address {
+			return slices.SortedFunc(slices.Values(st.Addresses()), func(a, b spec.Address) int {
+				return cmp.Compare(a.Name, b.Name)
+			})
+		}, st.Address)
+		if len(list) == 0 {
+			return err
+		}
+		nodes, users := st.Nodes(), st.AddressUsers()
+		for _, a := range list {
+			w := api.Address(a)
+			w.Status = addressStatus(a, nodes, s.m.holdings.of(a.ID), func(node string) bool {
+				s.m.mu.Lock()
+				defer s.m.mu.Unlock()
+				return s.m.applied[node] >= a.Version
+			})
+			w.Status.Services = users[a.Name]
+			resp.Addresses = append(resp.Addresses, w)
+		}
+		return nil
+	})
+	return connect.NewResponse(resp), err
+}
