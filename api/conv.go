@@ -337,6 +337,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 	if s.Previous != nil {
 		out.PreviousSpec = ServiceSpec(*s.Previous)
 	}
+	out.Canary = Canary(s.Canary)
 	if u := s.Update; u != nil {
 		out.UpdateStatus = &shoalv1.UpdateStatus{State: u.State, StartedAtMs: u.StartedAt, CompletedAtMs: u.CompletedAt, Message: u.Message, Since: u.Since}
 	}
@@ -362,6 +363,9 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 		out.Previous = &p
 	}
 	out.Update = ToUpdateStatus(s.GetUpdateStatus())
+	if out.Canary, err = ToCanary(s.GetCanary()); err != nil {
+		return out, err
+	}
 	for _, v := range s.GetVips() {
 		addrs, err := Addrs("virtual IP of "+out.Spec.Name, v.GetAddrs())
 		if err != nil {

@@ -562,6 +562,8 @@ type Service struct {
 	// Update.
 	Previous *ServiceSpec  `json:"previous_spec,omitempty" level:"2"`
 	Update   *UpdateStatus `json:"update_status,omitempty" level:"2"`
+	// Canary is the present canary, or the last one until the next change; see [Canary.Active].
+	Canary *Canary `json:"canary,omitempty" level:"11"`
 	// Updated is when the spec last changed, in Unix milliseconds; 0: never, or not known.
 	Updated int64 `json:"updated,omitempty" level:"10"`
 }
@@ -577,6 +579,7 @@ func (s Service) Clone() Service {
 		u := *s.Update
 		s.Update = &u
 	}
+	s.Canary = s.Canary.Clone()
 	s.VIPs, s.Ports = slices.Clone(s.VIPs), slices.Clone(s.Ports)
 	for i := range s.VIPs {
 		s.VIPs[i].Addrs = slices.Clone(s.VIPs[i].Addrs)

@@ -207,7 +207,8 @@ type noSchedulerError struct {
 }
 
 func (e *noSchedulerError) Error() string {
-	return fmt.Sprintf("its load balancing needs the kernel module ip_vs_%s: this node balances round robin instead: run 'modprobe ip_vs_%s' on it (%v)", e.name, e.name, e.err)
+	return fmt.Sprintf(spec.NeedsScheduler+" ip_vs_%s: this node balances round robin instead: "+
+		"run 'modprobe ip_vs_%s' on it (%v)", e.name, e.name, e.err)
 }
 
 func (e *noSchedulerError) Unwrap() error { return e.err }
