@@ -44,8 +44,9 @@ const overload = 2
 
 // taker is an endpoint that may get new connections.
 type taker struct {
-	addr netip.Addr
-	node string
+	addr   netip.Addr
+	node   string
+	canary bool
 }
 
 // chooser knows what the servers of one network are chosen by.
@@ -163,22 +164,23 @@ func (c *chooser) clients(s *spec.Service) map[string]int {
 // reduce makes weights as small as they can be with the same ratios, and approximates these
 // where their sum would be too large.
 func reduce(ws map[netip.Addr]int) {
-	div, sum := 0, 0
+	divide(ws)
+	if total := sum(ws); total > maxSlots {
+		for a, w := range ws {
+			ws[a] = max(1, w*maxSlots/total)
+		}
+	}
+}
+
+// divide divides weights by their greatest common divisor.
+func divide(ws map[netip.Addr]int) {
+	div := 0
 	for _, w := range ws {
 		for a := w; a != 0; {
 			div, a = a, div%a
 		}
 	}
-	if div == 0 {
-		return
-	}
-	for _, w := range ws {
-		sum += w / div
-	}
-	for a, w := range ws {
-		if w /= div; sum > maxSlots {
-			w = max(1, w*maxSlots/sum)
-		}
-		ws[a] = w
+	for a := range ws {
+		ws[a] /= max(div, 1)
 	}
 }

@@ -179,7 +179,7 @@ const Reads = spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks | spec
 //   - starting, or on a dead node: not a backend.
 //
 // Those that take connections have weight 1, unless the service has weights or prefers near
-// replicas: see [spec.Balance].
+// replicas (see [spec.Balance]), or has a canary.
 //
 // If two endpoints claim one address (an old record beside its successor), the
 // more willing one counts.
@@ -265,11 +265,11 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 			}
 			m := wills[e.Service]
 			if m == nil {
-				m = &replicas{wills: map[netip.Addr]will{}, nodes: map[netip.Addr]string{}}
+				m = &replicas{wills: map[netip.Addr]will{}, owners: map[netip.Addr]*spec.Endpoint{}}
 				wills[e.Service] = m
 			}
 			if have, ok := m.wills[a]; !ok || have < w {
-				m.wills[a], m.nodes[a] = w, e.Node
+				m.wills[a], m.owners[a] = w, e
 			}
 		}
 	}
@@ -299,8 +299,8 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 
 // replicas are the endpoints of one service, by address.
 type replicas struct {
-	wills map[netip.Addr]will
-	nodes map[netip.Addr]string
+	wills  map[netip.Addr]will
+	owners map[netip.Addr]*spec.Endpoint
 }
 
 func (c *chooser) backends(s *spec.Service, r *replicas, is4 bool) []Backend {
@@ -321,10 +321,10 @@ func (c *chooser) backends(s *spec.Service, r *replicas, is4 bool) []Backend {
 		}
 		out = append(out, Backend{Addr: a})
 		if w != drains && w == best {
-			takes = append(takes, taker{a, r.nodes[a]})
+			takes = append(takes, taker{a, r.owners[a].Node, s.InCanary(r.owners[a].Task)})
 		}
 	}
-	weights := c.weigh(s, takes)
+	weights := c.weighVersions(s, takes)
 	for i := range out {
 		out[i].Weight = weights[out[i].Addr]
 	}
