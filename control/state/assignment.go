@@ -137,6 +137,7 @@ func (s *State) addServices(a *Delta, has, had map[string]bool) {
 		case shown && (a.Since == 0 || v.Version > a.Since || !on(v, had)):
 			told := v.Service
 			told.Previous, told.Update, told.Spec.Docker = nil, nil, ""
+			told.Canary = toldCanary(v.Canary)
 			a.Services = append(a.Services, told)
 		case !shown && a.Since > 0 && (v.Version > a.Since || on(v, had)):
 			a.Gone = append(a.Gone, v.ID)

@@ -184,7 +184,8 @@ func (c Command) releasesBlobs() bool {
 			}
 		}
 	}
-	return c.ReplaceBlob != nil || c.UpdateService != nil || c.RemoveService != nil || c.StopTask != nil || c.RemoveNode != nil
+	return c.JudgeCanary != nil && c.JudgeCanary.Verdict != "" ||
+		c.ReplaceBlob != nil || c.UpdateService != nil || c.RemoveService != nil || c.StopTask != nil || c.RemoveNode != nil
 }
 
 // sweepBlobs forgets the superseded versions that no service uses or can roll back to, and that
@@ -212,6 +213,9 @@ func (s *State) sweepBlobs() {
 		}
 		if keep(&v.Spec.Task); v.Previous != nil {
 			keep(&v.Previous.Task)
+		}
+		if v.Canary.Active() {
+			keep(&v.Canary.Spec.Task)
 		}
 	}
 	for _, t := range s.tasks {
@@ -256,7 +260,7 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 	}
 	var by []string
 	for _, v := range s.services {
-		if !v.removed && uses(v.Spec.Task) {
+		if !v.removed && (uses(v.Spec.Task) || v.Canary.Active() && uses(v.Canary.Spec.Task)) {
 			by = append(by, v.Spec.Name)
 		}
 	}

@@ -33,6 +33,7 @@ type Command struct {
 
 	CreateService *CreateService `json:"create_service,omitempty"`
 	UpdateService *UpdateService `json:"update_service,omitempty"`
+	JudgeCanary   *JudgeCanary   `json:"judge_canary,omitempty" level:"11"`
 	RemoveService *RemoveService `json:"remove_service,omitempty"`
 	CreateTask    *CreateTask    `json:"create_task,omitempty"`
 	StopTask      *StopTask      `json:"stop_task,omitempty"`
@@ -152,6 +153,9 @@ type UpdateService struct {
 	// Rebalance has replicas replaced, instead of all else, until the service is spread
 	// as one that is made anew.
 	Rebalance bool `json:"rebalance,omitempty" level:"2"`
+	// Canary makes Spec the spec of the service's canary. Promote, instead of all else, finishes that update.
+	Canary  *spec.CanaryRequest `json:"canary,omitempty" level:"11"`
+	Promote bool                `json:"promote,omitempty" level:"11"`
 }
 
 // RemoveService removes a service at once for readers; its VIPs stay reserved

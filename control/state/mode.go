@@ -175,7 +175,7 @@ func (s *State) Desired(serviceID string) int {
 	if !v.Spec.Global() {
 		return v.Spec.Replicas
 	}
-	return len(s.homes(v))
+	return len(s.homes(v.oldVersion()))
 }
 
 // homes are the nodes that are there for a global service.

@@ -184,7 +184,7 @@ func (s *State) returned(n *node) {
 // rival tells whether a slot has another lost task that is newer: that one is
 // the slot's.
 func (s *State) rival(t *task) bool {
-	v := s.services[t.Service]
+	v := s.versionOf(t)
 	return v != nil && slices.ContainsFunc(v.slot(t.Slot), func(o *task) bool {
 		return o.seq > t.seq && o.Status.State == spec.TaskLost && o.Desired == spec.DesiredRunning
 	})

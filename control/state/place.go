@@ -130,7 +130,7 @@ func (p *planner) prepare(sv *servicePlan) {
 		sv.here = make([]int, len(p.nodes))
 	}
 	p.group(sv)
-	for _, t := range sv.v.tasks {
+	for _, t := range p.s.services[sv.v.ID].tasks { // the limit is for both versions together
 		i, ok := p.idx[t.Node]
 		if ok && sv.here != nil && t.Live() {
 			sv.here[i]++

@@ -55,7 +55,8 @@ func newPlanner(s *State, now int64) *planner {
 // remove gives a slot up.
 func (p *planner) remove(sv *servicePlan, sp *slotPlan) {
 	sp.gone = true
-	p.op(ScheduleOp{Kind: OpRemove, Service: sv.v.ID, ServiceVersion: sv.v.Version, Slot: sp.slot})
+	p.op(ScheduleOp{Kind: OpRemove, Service: sv.v.ID, ServiceVersion: sv.v.Version, Slot: sp.slot,
+		Canary: sv.v.isCanary})
 }
 
 func (p *planner) op(o ScheduleOp) { p.ops = append(p.ops, o) }
@@ -262,7 +263,8 @@ func (p *planner) waits(v *service, t *task) bool {
 
 // creation is the operation that makes a task for a slot.
 func (p *planner) creation(sv *servicePlan, slot, attempt int) ScheduleOp {
-	return ScheduleOp{Kind: OpCreate, Task: p.newID(sv.v, slot), Service: sv.v.ID, ServiceVersion: sv.v.Version, Slot: slot, Attempt: attempt}
+	return ScheduleOp{Kind: OpCreate, Task: sv.v.tagged(p.newID(sv.v, slot)), Service: sv.v.ID,
+		ServiceVersion: sv.v.Version, Slot: slot, Attempt: attempt, Canary: sv.v.isCanary}
 }
 
 // create makes a task for a slot, with a node if it may start now and one fits; it

@@ -11,6 +11,8 @@ func (s *State) rebalance(v *service) error {
 		return failf(ErrInvalid, "service %s can't be rebalanced: jobs finish on the nodes where they started", v.Spec.Name)
 	case v.Spec.Global():
 		return failf(ErrInvalid, "service %s can't be rebalanced: it is of mode global, with one task on each node", v.Spec.Name)
+	case v.Canary.Active():
+		return failf(ErrInvalid, "service %s can't be rebalanced now: %s", v.Spec.Name, endCanaryFirst(v))
 	case u.Active():
 		return failf(ErrInvalid, "service %s is being updated: rebalance it after the update", v.Spec.Name)
 	case u.Paused():

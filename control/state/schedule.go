@@ -39,6 +39,8 @@ type ScheduleOp struct {
 	State          string `json:"state,omitempty" level:"2"` // of an update
 	// Move is a new move, or the ID of one with its next Phase and Message.
 	Move *spec.VolumeMove `json:"move,omitempty" level:"8"`
+	// Canary is set if Slot or State is of the service's canary.
+	Canary bool `json:"canary,omitempty" level:"11"`
 }
 
 // String is for logs.
@@ -77,8 +79,11 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		return s.scheduleMove(op, now)
 	case OpCreate, OpRemove, OpUpdate:
 		v := s.services[op.Service]
-		if v == nil || v.removed || v.Version != op.ServiceVersion {
+		if v == nil || v.removed || v.Version != op.ServiceVersion || op.Canary && !v.Canary.Active() {
 			return false
+		}
+		if op.Kind == OpUpdate && op.Canary {
+			return s.giveShare(v)
 		}
 		if op.Kind == OpUpdate {
 			return s.turnUpdate(v, op, now)
@@ -87,9 +92,9 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 			return false
 		}
 		if op.Kind == OpRemove {
-			return s.removeSlot(v, op.Slot)
+			return s.removeSlot(v.version(op.Canary), op.Slot)
 		}
-		return s.createReplica(v, op, now)
+		return v.InCanary(op.Task) == op.Canary && s.createReplica(v.version(op.Canary), op, now)
 	}
 	t := s.tasks[op.Task]
 	if t == nil || t.Version != op.Version {
@@ -97,7 +102,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 	}
 	switch op.Kind {
 	case OpAssign:
-		v, n := s.services[t.Service], s.nodes[op.Node]
+		v, n := s.versionOf(t), s.nodes[op.Node]
 		if v == nil || v.Spec.Global() && s.numbers[t.Slot] != op.Node {
 			return false
 		}
@@ -184,7 +189,8 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 	if _, taken := s.taskNames[t.Name]; taken {
 		return false
 	}
-	if v.replacesListener(op.Slot) {
+	whole := s.services[v.ID]
+	if v.replacesListener(op.Slot) || v.isCanary && whole.listens() {
 		t.ListenWithin = v.Spec.ListenWithin()
 	}
 	for _, a := range v.Spec.Networks {
@@ -200,7 +206,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 	s.put(t)
 	s.taskEvent(t, "create")
 	s.supersede(v, t)
-	s.trim(v, t.Slot)
+	s.trim(whole, t.Slot)
 	return true
 }
 
@@ -242,7 +248,9 @@ func (s *State) removeSlot(v *service, slot int) bool {
 	for _, t := range ts {
 		s.end(t, spec.DesiredRemove)
 	}
-	s.dropHomes(v, slot)
+	if !v.isCanary {
+		s.dropHomes(v, slot)
+	}
 	return true
 }
 

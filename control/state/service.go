@@ -174,7 +174,13 @@ func (s *State) updateService(c *UpdateService) Result {
 		out := v.Service
 		return Result{Service: &out}
 	}
+	if c.Promote || c.Rollback && v.Canary.Active() {
+		return s.endCanary(v, c)
+	}
 	next := v.Spec
+	if c.Canary != nil && v.Canary.Active() {
+		next = *v.Canary.Spec
+	}
 	if c.Spec != nil {
 		next = c.Spec.Clone()
 		if next.Name == "" {
@@ -197,6 +203,9 @@ func (s *State) updateService(c *UpdateService) Result {
 		next.Replicas = *c.Replicas
 	}
 	if c.Rollback {
+		if v.Previous == nil && v.Canary != nil {
+			return Result{Err: failf(ErrInvalid, "service %s has nothing to roll back: %s", v.Spec.Name, v.Canary.Message)}
+		}
 		if v.Previous == nil {
 			return Result{Err: failf(ErrInvalid, "service %s does not have a previous spec", v.Spec.Name)}
 		}
@@ -208,7 +217,7 @@ func (s *State) updateService(c *UpdateService) Result {
 	if next.Global() != v.Spec.Global() || next.Job() != v.Spec.Job() {
 		return Result{Err: failf(ErrInvalid, "service %s: the mode of a service can't be changed: create another", v.Spec.Name)}
 	}
-	if err := s.respec(v, next, c.Now); err != nil {
+	if err := s.change(v, next, c); err != nil {
 		return Result{Err: err}
 	}
 	if c.Rollback && s.rules >= 2 {
@@ -260,6 +269,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
+	v.forgetCanary()
 	if s.rules >= spec.LevelContainers {
 		v.Updated = max(v.Updated, now)
 	}
@@ -278,7 +288,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	}
 	if s.rules >= 2 && (!amends || v.Update.Paused()) {
 		v.Update = nil
-		if s.dirty(v) && !sp.Job() { // a job begins anew
+		if s.dirty(v) && !sp.Job() && !v.Canary.Active() { // a job begins anew
 			v.Update = &spec.UpdateStatus{State: spec.Updating, StartedAt: now, Since: s.since(), Message: "update in progress"}
 		}
 	}

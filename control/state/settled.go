@@ -57,7 +57,7 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 		}
 		had, until := len(p.ops), p.next
 		p.next = 0
-		p.service(v)
+		p.versions(v)
 		if len(p.ops) > had || p.next != 0 || v.waits() {
 			pl.open[v] = true
 		}
@@ -127,7 +127,7 @@ func (s *State) stir(c Command) {
 				s.stirService(v)
 			}
 		}
-	case c.CreateService != nil: // see renew
+	case c.CreateService != nil, c.JudgeCanary != nil: // see renew
 	case c.ChangeAddress != nil:
 	case c.UpdateProxy != nil, c.ChangeCertificates != nil:
 	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.ReplaceBlob != nil, c.SetGossipKeys != nil:

@@ -221,7 +221,7 @@ func restore(b []byte) (*State, error) {
 	}
 	for _, vs := range in.Services {
 		v := &service{Service: vs.Service, removed: vs.Removed, rev: vs.Rev, prevRev: vs.PrevRev, failsOver: vs.FailsOver, toAll: true}
-		if err := v.Spec.Validate(); err != nil {
+		if err := cmp.Or(v.Spec.Validate(), checkStoredCanary(v)); err != nil {
 			return nil, err
 		}
 		if s.services[v.ID] != nil || (!v.removed && s.svcNames[v.Spec.Name] != "") {

@@ -89,6 +89,7 @@ type service struct {
 	stirred uint64  // index of the last change to it or its tasks
 	// failsOver: it was stored before levelVolumes, and nobody has set OnMissingVolume since.
 	failsOver bool
+	isCanary  bool // it is the copy that newVersion returns
 
 	networks []*network // that it is on, or was
 	toAll    bool       // its last change concerned all nodes
@@ -229,11 +230,11 @@ func (s *State) TaskStates() map[spec.TaskState]int {
 	return out
 }
 
-// Running counts the replicas of a service that run and are meant to.
+// Running counts the replicas of a service that run and are meant to, without those of a canary.
 func (s *State) Running(serviceID string) int {
 	v, n := s.services[serviceID], 0
 	if v != nil {
-		for _, t := range v.tasks {
+		for _, t := range v.oldVersion().tasks {
 			if t.Desired == spec.DesiredRunning && t.Status.State == spec.TaskRunning {
 				n++
 			}
@@ -247,7 +248,7 @@ func (s *State) Running(serviceID string) int {
 func (s *State) Stale(serviceID string) int {
 	v, n := s.services[serviceID], 0
 	if v != nil {
-		for _, t := range v.tasks {
+		for _, t := range v.oldVersion().tasks {
 			if t.Live() && t.rev != v.rev {
 				n++
 			}
@@ -509,6 +510,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.createService(c.CreateService)
 	case c.UpdateService != nil:
 		return s.updateService(c.UpdateService)
+	case c.JudgeCanary != nil:
+		return s.judgeCanary(c.JudgeCanary)
 	case c.RemoveService != nil:
 		return s.removeService(c.RemoveService)
 	case c.CreateTask != nil:

@@ -333,6 +333,9 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	if st.State != cur.State {
 		s.taskEvent(t, st.State.String())
 	}
+	if st.State.Ended() && !cur.State.Ended() {
+		s.countFailure(t)
+	}
 	if st.Health != cur.Health && st.Health != "" {
 		s.taskEvent(t, "health_status: "+st.Health) // Docker's word
 	}
@@ -390,7 +393,7 @@ func (s *State) revivable(t *task) bool {
 	if t.Desired != spec.DesiredRunning {
 		return false
 	}
-	v := s.services[t.Service]
+	v := s.versionOf(t)
 	if v == nil {
 		return true
 	}
