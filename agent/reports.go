@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/agent/internal/canarycount"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -18,6 +19,9 @@ func (m *member) reported() report.Node {
 		return m.tasks.Listeners(ownnet.CutOff(m.ctx, m.cfg.examiner(), m.data.View()))
 	}}
 	listeners.Reader, _ = m.cfg.Tracer.(findings.Reader)
+	canaries := &canarycount.Counter{
+		Instance: m.cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: m.cfg.Requests,
+	}
 	return report.Node{
 		Tasks:  m.tasks,
 		Failed: func() []reconcile.ObjectStatus { return slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed()) },
@@ -28,6 +32,7 @@ func (m *member) reported() report.Node {
 			m.manager.Report,
 			m.renewal.Report,
 			listeners.Report,
+			canaries.Report,
 			m.directory.Report,
 			m.paths.Report,
 		},

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
@@ -59,7 +60,11 @@ func (s *service) try(st *state.State, ch *shoalv1.Change) (replaces bool, err e
 	if res.Err != nil {
 		return false, rpcError(res.Err)
 	}
-	return cmd.UpdateService != nil && st.Stale(res.Service.ID) > 0, nil
+	if cmd.UpdateService == nil {
+		return false, nil
+	}
+	c := res.Service.Canary
+	return st.Stale(res.Service.ID) > 0 || c.Active() && c.Revision == st.Index(), nil
 }
 
 // command returns the command that the call for a change would propose.
@@ -78,7 +83,8 @@ func (s *service) command(st *state.State, ch *shoalv1.Change) (cmd state.Comman
 		cmd.CreateService = &state.CreateService{ID: spec.NewID(), Created: time.Now().UnixMilli()}
 		cmd.CreateService.Spec, err = serviceSpec(st, ch.CreateService)
 	case ch.UpdateService != nil:
-		cmd.UpdateService = &state.UpdateService{Ref: ch.UpdateService.Name, Spec: &spec.ServiceSpec{}}
+		cmd.UpdateService = &state.UpdateService{Ref: ch.UpdateService.Name, Spec: &spec.ServiceSpec{},
+			Canary: api.ToCanaryRequest(ch.Canary)}
 		*cmd.UpdateService.Spec, err = serviceSpec(st, ch.UpdateService)
 	case ch.RemoveService != "":
 		cmd.RemoveService = &state.RemoveService{Ref: ch.RemoveService}

@@ -20,6 +20,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -100,6 +101,8 @@ type Manager struct {
 	fsm   *fsm
 	raft  *raft.Raft
 	store *store
+
+	canaryCounts canary.Tally
 
 	removal sync.RWMutex // keeps removeNode and refreshNode apart
 
@@ -388,6 +391,7 @@ func (m *Manager) lead(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { m.schedule(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
+	wg.Go(func() { m.judgeCanaries(ctx) })
 	wg.Go(func() { m.keepVoters(ctx) })
 	wg.Go(func() { m.keepGossipKeys(ctx) })
 	wg.Go(func() { m.keepEncryption(ctx) })

@@ -47,7 +47,8 @@ var (
 // Describe implements prometheus.Collector.
 func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descLeader, descLeaderKnown, descTerm, descCommitted, descApplied, descLast, descContact, descVoters, descStuck,
-		descNodes, descNetworks, descServices, descTasks, descDesired, descRunning} {
+		descNodes, descNetworks, descServices, descTasks, descDesired, descRunning,
+		descCanaryPercent, descCanaryReplicas, descCanaryAttempts, descCanaryErrors} {
 		ch <- d
 	}
 }
@@ -94,7 +95,9 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range spec.TaskStates() {
 		tasks[s] = 0
 	}
+	var canaries []prometheus.Metric
 	m.fsm.read(func(st *state.State) {
+		canaries = canaryMetrics(st)
 		for _, n := range st.Nodes() {
 			nodes[nodeKind{n.Status, n.Role, n.Availability}]++
 		}
@@ -112,6 +115,9 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 			running[name] += st.Running(v.ID)
 		}
 	})
+	for _, metric := range canaries {
+		ch <- metric
+	}
 	for k, n := range nodes {
 		gauge(descNodes, float64(n), k.status, k.role, k.availability)
 	}

@@ -237,7 +237,14 @@ func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv
 	if cmd.Rebalance = req.Msg.Rebalance; cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
 		return nil, invalid(errors.New("rebalancing a service can't be combined with another change"))
 	}
-	if cmd.Spec == nil && cmd.Replicas == nil && !cmd.Rollback && !cmd.Rebalance {
+	if cmd.Canary = api.ToCanaryRequest(req.Msg.Canary); cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
+		return nil, invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
+	}
+	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
+	if cmd.Promote = req.Msg.Promote; cmd.Promote && changes {
+		return nil, invalid(errors.New("promoting a canary can't be combined with another change"))
+	}
+	if !changes && !cmd.Promote {
 		return nil, invalid(errors.New("update of a service: neither a spec nor replicas are given"))
 	}
 	if s.m.level() >= 2 { // managers of before don't know the field
@@ -274,6 +281,9 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	done, total := st.Completed(v.ID)
 	w.Completed, w.ToComplete = int32(done), int32(total)
 	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.m.behind(st, v), faults[v.ID]
+	if r := st.CanaryReplicas(v.ID); w.Canary != nil {
+		w.Canary.Desired, w.Canary.Running = int32(r.Desired), int32(r.Running)
+	}
 	if v.Spec.Attaches() {
 		countBackends(st, w)
 	}
@@ -351,7 +361,7 @@ func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.Li
 func (s *service) taskInfo(st *state.State, t spec.Task, faults map[string][]*shoalv1.NodeFault) *shoalv1.Task {
 	w := api.Task(t)
 	w.Faults, w.Revision, w.VolumeNote = faults[t.ID], st.TaskRevision(t.ID), st.VolumeNote(t.ID)
-	w.Finding = s.m.findingOf(t)
+	w.Finding, w.Canary = s.m.findingOf(t), st.InCanary(t)
 	return w
 }
 
@@ -602,6 +612,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
 	s.m.hearAddresses(known, r.GetAddresses())
+	s.m.countsCanaries(r.Node, r.CanaryCounts)
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)
 	s.m.runs(r.Node, int(r.Level))

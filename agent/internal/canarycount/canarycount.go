@@ -1,0 +1,67 @@
+// Package canarycount reports to the leader how the replicas of services with a canary do: the requests that this
+// node's proxy has sent to each of them, and the connections of those that run here.
+package canarycount
+
+import (
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/assignment"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/requests"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// pause is the least time between two readings. It is below the interval of reports, so each regular report has one.
+const pause = 500 * time.Millisecond
+
+// Counter adds the counts to a node's reports. Only one goroutine at a time may use it.
+type Counter struct {
+	Instance   string // prefix of the names of namespaces
+	Assignment func() *assignment.Assignment
+	View       func() *spec.View
+	// Kernel reads the connections of a task; nil: none are counted.
+	Kernel requests.Reader
+	// Proxy returns the totals of this node's proxy by the task's ID; nil: there is none.
+	Proxy func() map[string]struct{ Requests, Errors uint64 }
+
+	read time.Time
+}
+
+// Report adds the totals of all replicas of the services with an active canary. It lists those without traffic, too,
+// because the leader counts from the first total that it gets.
+func (c *Counter) Report(req *shoalv1.ReportRequest) {
+	a, v := c.Assignment(), c.View()
+	if a == nil || v == nil || time.Since(c.read) < pause {
+		return
+	}
+	active := map[string]bool{}
+	for i := range v.Services {
+		if s := &v.Services[i]; s.Canary.Active() {
+			active[s.ID] = true
+		}
+	}
+	if len(active) == 0 {
+		return
+	}
+	var proxied map[string]struct{ Requests, Errors uint64 }
+	if c.Proxy != nil {
+		proxied = c.Proxy()
+	}
+	c.read, req.CanaryCounts = time.Now(), map[string]*shoalv1.CanaryCounts{}
+	for i := range v.Endpoints {
+		if e := &v.Endpoints[i]; active[e.Service] {
+			sent := proxied[e.Task]
+			req.CanaryCounts[e.Task] = &shoalv1.CanaryCounts{Requests: sent.Requests, Errors: sent.Errors}
+		}
+	}
+	for _, t := range a.Tasks {
+		out := req.CanaryCounts[t.ID]
+		if out == nil || c.Kernel == nil {
+			continue
+		}
+		// The namespace is missing after the task's end. The leader takes zeros for no news.
+		if n, err := c.Kernel.Task(spec.TaskNetns(c.Instance, t)); err == nil {
+			out.Connections, out.Refused = n.Accepted, n.Reset+n.Dropped
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package canary
+
+import (
+	"time"
+
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// storeEvery is how often the progress of a canary goes into the log. A new leader loses at most that much.
+const storeEvery = 3 * time.Second
+
+// Watcher follows the canaries for one leadership. The zero value is ready.
+type Watcher struct {
+	of map[string]*watch // by the service's ID
+}
+
+// watch is the progress of one canary, with what isn't stored yet.
+type watch struct {
+	round    uint64
+	progress spec.CanaryProgress
+	unstored time.Duration
+}
+
+// Step adds the time that has passed and the counts of a [Tally] to all active canaries. It returns the commands that
+// store their progress and carry out verdicts, and whether there is any canary.
+func (w *Watcher) Step(s *state.State, passed time.Duration, counts map[string]spec.CanaryCounts) (
+	out []state.JudgeCanary, active bool,
+) {
+	before := w.of
+	w.of = nil
+	for _, v := range s.Canaries() {
+		if w.of == nil {
+			w.of = map[string]*watch{}
+		}
+		x := before[v.ID]
+		if x == nil || x.round != v.Canary.Round {
+			x = &watch{round: v.Canary.Round, progress: v.Canary.Progress}
+		}
+		w.of[v.ID] = x
+		if cmd, due := x.step(s, v, passed, counts); due {
+			out = append(out, cmd)
+		}
+	}
+	return out, w.of != nil
+}
+
+func (x *watch) step(s *state.State, v spec.Service, passed time.Duration, counts map[string]spec.CanaryCounts) (
+	cmd state.JudgeCanary, due bool,
+) {
+	c, p, replicas := v.Canary, &x.progress, s.CanaryReplicas(v.ID)
+	p.Old.Failures, p.New.Failures = c.Progress.Old.Failures, c.Progress.New.Failures
+	for _, t := range s.Tasks(state.TaskFilter{Service: v.ID, All: true}) {
+		switch {
+		case c.Percent == 0: // the versions are compared over the same time
+		case !v.InCanary(t.ID):
+			p.Old = p.Old.Plus(counts[t.ID])
+		case s.TaskRevision(t.ID) == c.Revision:
+			p.New = p.New.Plus(counts[t.ID])
+		}
+	}
+	if c.Auto > 0 && replicas.Desired > 0 {
+		if c.State == spec.CanaryRunning && replicas.Running > 0 {
+			p.Watched, p.Unready = p.Watched+passed, 0
+		} else if replicas.Preparing == 0 {
+			p.Unready += passed
+		}
+		cmd.Verdict, cmd.Reason = Judge(Case{CanaryProgress: *p, Auto: c.Auto, Start: c.Spec.ListenWithin(),
+			OldReplicas: s.Desired(v.ID), NewReplicas: replicas.Desired, LastFailure: c.Message, Unplaced: replicas.Unplaced})
+	}
+	if x.unstored += passed; cmd.Verdict == "" && (x.unstored < storeEvery || *p == c.Progress) {
+		return cmd, false
+	}
+	x.unstored, cmd.Service, cmd.Round, cmd.Progress = 0, v.ID, c.Round, *p
+	return cmd, true
+}
