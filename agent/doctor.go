@@ -33,6 +33,7 @@ func (m *member) checks() []doctor.Check {
 		m.paths.CheckFar,
 		checks.Names,
 		checks.Services,
+		checks.Canaries,
 		checks.Volumes,
 		checks.Rules,
 		disk.Faults(m.diskFaults).Check,

@@ -30,6 +30,8 @@ type Convergence struct {
 	Done   bool   // the service is as wanted, and Converge returns
 	// Busy is set while an update or a job is under way. These end by themselves, and may take long.
 	Busy bool
+	// Verdict says why an awaited canary was promoted. It is set once, before the update that follows.
+	Verdict string
 	// Faults are what nodes can't do for the service. They are told when it is done.
 	Faults []*shoalv1.NodeFault
 	// Away is why the managers have not been reached for some seconds. Nothing else is
@@ -42,7 +44,11 @@ type Convergence struct {
 // fails, and says what is in the way, when an update ends otherwise than asked for, when
 // replicas are given up, or when nothing moves for two minutes.
 func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Convergence)) error {
-	name, tracker := s.GetSpec().GetName(), NewTracker(s)
+	return c.converge(ctx, s, NewTracker(s), show)
+}
+
+func (c *Client) converge(ctx context.Context, s *shoalv1.Service, tracker *Tracker, show func(Convergence)) error {
+	name := s.GetSpec().GetName()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	patience := time.AfterFunc(convergeTimeout, cancel)
@@ -102,6 +108,8 @@ type Tracker struct {
 	back bool      // a rollback is what was asked for
 	up   time.Time // since when all tasks are as wanted
 	over time.Time // since when a slot is given up
+
+	canary *awaitedCanary // nil: it waits for no canary
 }
 
 // NewTracker returns a Tracker that waits for the spec that s has.
@@ -112,6 +120,15 @@ func NewTracker(s *shoalv1.Service) *Tracker {
 // Look returns how far a service is, given all of its tasks. It fails if an update ended
 // otherwise than asked for, or if replicas are no longer restarted.
 func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error) {
+	if t.canary != nil {
+		now, ended, err := t.canary.look(s, tasks)
+		if !ended {
+			return now, err
+		}
+		t.canary, t.back = nil, false
+		return Convergence{Line: now.Line, Busy: true, Verdict: now.Line}, nil
+	}
+	tasks, canaries := withoutCanary(s, tasks)
 	sp, update, want := s.GetSpec(), s.GetUpdateStatus(), Desired(s)
 	name, stale := sp.GetName(), int(s.Stale)
 	running, extra, rewiring, why := progress(tasks)
@@ -129,11 +146,12 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	} else if complete > 0 {
 		now.Line += fmt.Sprintf(", %d complete", complete)
 	}
-	there = there && extra+stale+rewiring == 0
+	there = there && extra+stale+rewiring+canaries == 0
 	for _, part := range []struct {
 		n    int
 		what string
-	}{{stale, "to be replaced"}, {rewiring, "being rewired"}, {extra, "stopping"}} {
+	}{{stale, "to be replaced"}, {rewiring, "being rewired"}, {extra, "stopping"},
+		{canaries, "of the canary changing"}} {
 		if part.n > 0 {
 			now.Line += fmt.Sprintf(", %d %s", part.n, part.what)
 		}

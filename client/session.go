@@ -331,7 +331,7 @@ func (c *Client) UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRe
 		if req.Replicas != nil && want != nil {
 			want.Replicas = *req.Replicas
 		}
-		if proto.Equal(now[0].Spec, want) {
+		if proto.Equal(now[0].Spec, want) || hasCanary(now[0], req) {
 			return now[0], nil
 		}
 		return nil, &unknownError{fmt.Sprintf("lost the connection to the agent during the update; service %s has changed, by this command or another: check with 'shoal svc inspect %s'", req.Ref, req.Ref)}

@@ -244,6 +244,9 @@ func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
 // Note returns what a task's node says of it, and what the managers say of its volumes.
 func Note(t *shoalv1.Task) string {
 	message := Reason(t)
+	if t.Canary {
+		message = strings.TrimSuffix("canary; "+message, "; ")
+	}
 	if message != "" && t.VolumeNote != "" {
 		message += "; "
 	}

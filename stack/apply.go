@@ -166,7 +166,7 @@ func (d *deployment) units() (units []rollout.Unit, names []string) {
 		if d.settings.Import && !changes {
 			continue
 		}
-		u := rollout.Unit{Name: v.name, Needs: v.needs, Service: v.is}
+		u := rollout.Unit{Name: v.name, Needs: v.needs, Service: v.is, Canary: v.canary() != nil}
 		now, later := d.splitMoves(v)
 		if changes {
 			u.Change = func(ctx context.Context) (*shoalv1.Service, error) {
@@ -272,7 +272,8 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 	if is == nil {
 		return d.c.CreateService(ctx, want)
 	}
-	return d.c.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: is.Id, Version: is.Version, Spec: want})
+	return d.c.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: is.Id, Version: is.Version, Spec: want,
+		Canary: v.canary()})
 }
 
 // wanted returns the spec for a service that is as is now, without the ports of leave.

@@ -139,7 +139,7 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 			if v.is == nil {
 				add(&shoalv1.Change{CreateService: sp})
 			} else {
-				add(&shoalv1.Change{UpdateService: sp})
+				add(&shoalv1.Change{UpdateService: sp, Canary: v.canary()})
 			}
 		}
 	}

@@ -70,6 +70,8 @@ type Service struct {
 	Place string
 	// Own sets what the file says and Docker's API has no field for. It may be nil.
 	Own func(*spec.ServiceSpec) `json:"-"`
+	// Canary makes a deploy start a new version of the service as a canary. It may be nil.
+	Canary *spec.CanaryRequest `json:"-"`
 }
 
 // located adds to an error which service it is about, and where that is.

@@ -145,6 +145,11 @@ func wordOption[T any](name string, field *T, parse func(string) (T, error)) sho
 }
 
 func setShoalOptions(in ownSource, out *spec.ServiceSpec) error {
+	return setOptions(in, out, &spec.CanaryRequest{})
+}
+
+// setOptions reads all keys under shoalKey.
+func setOptions(in ownSource, out *spec.ServiceSpec, canary *spec.CanaryRequest) error {
 	var given map[string]any
 	if d := in.Deploy; d != nil && d.Extensions[shoalKey] != nil {
 		var ok bool
@@ -153,7 +158,7 @@ func setShoalOptions(in ownSource, out *spec.ServiceSpec) error {
 		}
 	}
 	var names []string
-	for _, o := range shoalOptions(out) {
+	for _, o := range append(canaryOptions(canary), shoalOptions(out)...) {
 		if err := o.set(given[o.name]); err != nil {
 			return wrong(shoalPath+"."+o.name, "%w", err)
 		}

@@ -424,11 +424,11 @@ func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
 	}
 	p.Warnings = append(p.Warnings, warnings...)
 	if v.updated = true; v.is != nil {
-		was, err := api.ToServiceSpec(v.is.Spec)
+		was, err := api.ToServiceSpec(file.deployed(v.is).Spec)
 		if err != nil {
 			return err
 		}
-		v.fields = now.differences(was, v.want)
+		v.fields = append(now.differences(was, v.want), file.canaryChanges(v.is)...)
 		v.updated = len(v.fields) > 0
 		if err := p.retry(ctx, v); err != nil {
 			return err
@@ -483,7 +483,7 @@ func (p *Plan) Changed() bool {
 
 // service is the spec that a service is to have.
 func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.ServiceSpec, warnings []string, err error) {
-	is := now.services[v.Spec.Name]
+	is := v.deployed(now.services[v.Spec.Name])
 	posted, fitted, err := now.identified(v.Spec)
 	if err != nil {
 		return out, nil, err
@@ -531,6 +531,9 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	}
 	if err := out.Validate(); err != nil {
 		return out, nil, v.located(err)
+	}
+	if err := out.ValidateCanary(); v.Canary != nil && err != nil {
+		return out, nil, v.located(fmt.Errorf("%s asks for a canary, but %w", shoalPath, err))
 	}
 	return out, warnings, nil
 }

@@ -78,6 +78,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		},
 		func() error { return f.refs(stack, s, c) },
 		func() error { return own.set(&spec.ServiceSpec{}) },
+		func() (err error) { out.Canary, err = own.canary(); return err },
 	} {
 		if err := step(); err != nil {
 			return out, located(err)

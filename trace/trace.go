@@ -508,7 +508,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			p.Verdict = "reaches " + node
 			if t := c.task(resp.Task); t != nil {
 				p.To, by.service = shortName(t), t.Service
-				p.Verdict = fmt.Sprintf("reaches %s at %s", p.To, node)
+				p.Verdict = fmt.Sprintf("reaches %s%s at %s", p.To, c.canaryNote(t), node)
 				if f := findings.Of(t); findings.Partial(f) && p.Warning == "" {
 					p.Warning, p.Hint = p.To+" "+f.Message, f.Hint
 				}

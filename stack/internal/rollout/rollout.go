@@ -42,6 +42,8 @@ type Unit struct {
 	Needs []Need
 	// Service is the service before the rollout, or nil.
 	Service *shoalv1.Service
+	// Canary makes the rollout wait for the service's canary, if it has one: for its share, or for the verdict.
+	Canary bool
 	// Change creates or updates the service. It is nil if the service stays as it is.
 	Change func(context.Context) (*shoalv1.Service, error)
 	// Finish makes a second change, once the service runs. It may be nil.

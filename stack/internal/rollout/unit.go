@@ -68,6 +68,9 @@ func (u *unit) begin(ctx context.Context, change func(context.Context) (*shoalv1
 	}
 	now := time.Now()
 	u.tracker, u.began, u.moved, u.worked, u.seen, u.done = client.NewTracker(u.Service), now, now, now, false, false
+	if u.Canary {
+		u.tracker = client.NewCanaryTracker(u.Service, true)
+	}
 	return nil
 }
 
@@ -140,7 +143,7 @@ func (u *unit) observe(s *shoalv1.Service, tasks []*shoalv1.Task, timeout time.D
 
 // sameTask reports whether two states of a service run the same, with whatever registry login.
 func sameTask(a, b *shoalv1.Service) bool {
-	x, y := proto.CloneOf(a.GetSpec().GetTask()), b.GetSpec().GetTask()
+	x, y := proto.CloneOf(client.NewestSpec(a).GetTask()), client.NewestSpec(b).GetTask()
 	if c := x.GetContainer(); c != nil {
 		c.RegistryAuth = y.GetContainer().GetRegistryAuth()
 	}

@@ -25,12 +25,26 @@ func Services(ctx context.Context, c *cli.Env, ss []*shoalv1.Service, detach, qu
 // Service waits until a service is up, shows the progress, and says what is in the way if it takes long. See
 // [client.Client.Converge].
 func Service(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool) error {
+	return follow(ctx, c, s, quiet, func(show func(client.Convergence)) error { return c.API().Converge(ctx, s, show) })
+}
+
+// Canary is Service for a service's canary. See [client.NewCanaryTracker] for verdict.
+func Canary(ctx context.Context, c *cli.Env, s *shoalv1.Service, verdict, quiet bool) error {
+	return follow(ctx, c, s, quiet, func(show func(client.Convergence)) error {
+		return c.API().ConvergeCanary(ctx, s, verdict, show)
+	})
+}
+
+// follow shows the progress of a wait.
+func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
+	wait func(show func(client.Convergence)) error,
+) error {
 	tty := c.Terminal() && !quiet
 	last, said := "", ""
 	open := false // a terminal's line is written over until it is done
-	err := c.API().Converge(ctx, s, func(now client.Convergence) {
+	err := wait(func(now client.Convergence) {
 		switch {
-		case now.Done && tty:
+		case (now.Done || now.Verdict != "") && tty:
 			fmt.Fprintf(c.Err, "\r\033[K%s\n", now.Line)
 			open = false
 		case quiet:

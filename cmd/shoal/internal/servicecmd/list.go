@@ -41,6 +41,9 @@ func NewListing(c *cli.Env) *Listing {
 				if view.Job(s.GetSpec().GetMode()) {
 					out += fmt.Sprintf(" (%d/%d completed)", s.Completed, s.ToComplete)
 				}
+				if c := client.ActiveCanary(s); c != nil {
+					out += fmt.Sprintf(" (canary %d/%d, %d%%)", c.Running, c.Desired, c.Percent)
+				}
 				return out
 			}},
 			{Head: "NETWORK", Text: func(s service) string {

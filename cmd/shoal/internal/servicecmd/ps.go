@@ -3,7 +3,6 @@ package servicecmd
 import (
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -43,6 +42,9 @@ func svcPs(c *cli.Env) *cobra.Command {
 					if l := view.UpdateLine(s); l != "" {
 						fmt.Fprintln(c.Err, l)
 					}
+					for _, l := range view.CanaryLines(s) {
+						fmt.Fprintln(c.Err, l)
+					}
 					c.Warn(s.Faults)
 				}
 			}
@@ -57,7 +59,7 @@ func svcPs(c *cli.Env) *cobra.Command {
 // recent keeps what runs and, per slot, the newest of what has ended.
 func recent(in []*shoalv1.Task) []*shoalv1.Task {
 	newest := map[string]*shoalv1.Task{}
-	key := func(t *shoalv1.Task) string { return t.Service + "." + strconv.Itoa(int(t.Slot)) }
+	key := func(t *shoalv1.Task) string { return fmt.Sprint(t.Service, ".", t.Slot, t.Canary) }
 	for _, t := range in {
 		if client.Ended(t) && (newest[key(t)] == nil || newest[key(t)].CreatedMs < t.CreatedMs) {
 			newest[key(t)] = t

@@ -15,6 +15,8 @@ import (
 func svcRollback(c *cli.Env) *cobra.Command {
 	var detach, quiet bool
 	cmd := &cobra.Command{Use: "rollback SERVICE", Short: "Revert a service to its previous specification", Args: cli.Exactly(1),
+		Long: `Rollback restores the specification that a service had before its last change. During a canary,
+it stops the canary's replicas instead, and leaves the old replicas as they are.`,
 		Example:           "  shoal svc rollback web\n  shoal svc rollback -d web",
 		ValidArgsFunction: c.Complete(c.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

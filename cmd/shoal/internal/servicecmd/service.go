@@ -15,7 +15,8 @@ import (
 
 // New returns the command 'svc'.
 func New(c *cli.Env) *cobra.Command {
-	return cli.Group("svc", "Manage services", []string{"service"}, svcCreate(c), svcUpdate(c), svcLs(c), svcPs(c), svcInspect(c), svcScale(c), svcRollback(c), svcRebalance(c), logscmd.OfService(c), svcRm(c))
+	return cli.Group("svc", "Manage services", []string{"service"}, svcCreate(c), svcUpdate(c), svcLs(c), svcPs(c), svcInspect(c), svcScale(c),
+		svcPromote(c), svcRollback(c), svcRebalance(c), logscmd.OfService(c), svcRm(c))
 }
 
 func svcScale(c *cli.Env) *cobra.Command {

@@ -18,6 +18,7 @@ import (
 func svcUpdate(c *cli.Env) *cobra.Command {
 	var flags *serviceflags.Flags
 	var detach, quiet, rollback bool
+	var asCanary canaryFlags
 	cmd := &cobra.Command{Use: "update SERVICE [-- COMMAND [ARG...]]", Short: "Update a service", Args: cli.AtLeast(1),
 		Long: `Update changes a running service. Networks, published ports, labels and the number of
 replicas change without a restart. Other changes, such as the image, command or
@@ -26,11 +27,16 @@ old one stops (--update-order, --update-parallelism).
 
 If a new replica fails or finds no node within --update-monitor, the update pauses and the
 remaining old replicas keep running (--update-failure-action). Another update resumes it;
---rollback or 'shoal svc rollback' reverts it.`,
+--rollback or 'shoal svc rollback' reverts it.
+
+With --canary, the new version starts beside the old one, and gets a share of the traffic.
+'shoal svc promote' then finishes the update, and 'shoal svc rollback' ends it. With
+--canary-auto, Shoal decides that itself, and the command waits for the result.`,
 		Example: `  shoal svc update --publish-add 8443:443 --publish-rm 8080 web
   shoal svc update --network-add name=backend,alias=www web
   shoal svc update --env-add LEVEL=debug web
   shoal svc update --update-failure-action rollback --image nginx:1.27 web
+  shoal svc update --canary 10% --canary-auto 5m --image nginx:1.27 web
   shoal svc update --update-order stop-first --env-add V=2 db    # for a program that can't run twice
   shoal svc update --force web                                   # restart the replicas, and spread them again
   shoal svc update web -- nginx -c /etc/nginx/new.conf -g 'daemon off;'`,
@@ -50,11 +56,18 @@ remaining old replicas keep running (--update-failure-action). Another update re
 			if err := flags.Check(); err != nil {
 				return cli.UsageError(cmd, err)
 			}
+			canary, err := asCanary.request(f)
+			if err != nil {
+				return cli.UsageError(cmd, err)
+			}
 			svcs, err := c.Services(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			edit := client.EditService(svcs[0])
+			if canary != nil {
+				edit = client.EditCanary(svcs[0])
+			}
 			changed, err := flags.Update(ctx, edit, args[1:])
 			if err != nil {
 				return cli.UsageError(cmd, err)
@@ -63,10 +76,13 @@ remaining old replicas keep running (--update-failure-action). Another update re
 			if len(sp.Networks) == 0 {
 				return fmt.Errorf("service %s would be on no network: add another with --network-add", sp.Name)
 			}
-			if !changed {
+			req := edit.Request()
+			if canary != nil {
+				req = edit.CanaryRequest(*canary)
+			} else if !changed {
 				return cli.UsageError(cmd, cli.ErrNoChange)
 			}
-			updated, err := c.API().UpdateService(ctx, edit.Request())
+			updated, err := c.API().UpdateService(ctx, req)
 			if err != nil {
 				return err
 			}
@@ -81,12 +97,16 @@ remaining old replicas keep running (--update-failure-action). Another update re
 			if detach {
 				return nil
 			}
+			if canary != nil {
+				return converge.Canary(ctx, c, updated, canary.Auto != nil, quiet)
+			}
 			return converge.Service(ctx, c, updated, quiet)
 		}}
 	f := cmd.Flags()
 	f.BoolVar(&rollback, "rollback", false, "rollback to the previous specification")
 	f.BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the service to converge")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
+	asCanary.declare(f)
 	flags = serviceflags.Add(cmd, serviceflags.Update, c.API)
 	return cmd
 }

@@ -35,6 +35,7 @@ type ServiceJSON struct {
 
 	Previous *spec.ServiceSpec `json:"previous_spec,omitempty"`
 	Update   *updateStatusJSON `json:"update_status,omitempty"`
+	Canary   *canaryJSON       `json:"canary,omitempty"`
 }
 
 type updateStatusJSON struct {
@@ -67,6 +68,7 @@ func ToServiceJSON(s *shoalv1.Service, nets client.Names) (ServiceJSON, error) {
 		out.Previous.Task.RegistryAuth = ""
 	}
 	out.Spec.Update, out.Spec.Rollback = policyInForce(v.Spec.Update, v.Spec.UpdatePolicy()), policyInForce(v.Spec.Rollback, v.Spec.RollbackPolicy())
+	out.Canary = toCanaryJSON(v.Canary, s.Canary)
 	if u := v.Update; u != nil {
 		out.Update = &updateStatusJSON{*u, Instant(u.StartedAt), Instant(u.CompletedAt)}
 	}
@@ -102,6 +104,7 @@ type TaskJSON struct {
 	Faults      []NodeFault      `json:"faults,omitempty"`
 	VolumeNote  string           `json:"volume_note,omitempty"`
 	Finding     *findingJSON     `json:"finding,omitempty"`
+	Canary      bool             `json:"canary,omitempty"`
 }
 
 type attachmentJSON struct {
@@ -119,7 +122,8 @@ func ToTaskJSON(t *shoalv1.Task, nodes, nets client.Names) (TaskJSON, error) {
 	v, err := api.ToTask(t)
 	v.Spec.RegistryAuth = "" // it is to be seen nowhere
 	out := TaskJSON{Task: v, Status: taskStatusJSON{v.Status, Instant(v.Status.At)}, Created: Instant(v.Created), NotBefore: Instant(v.NotBefore),
-		NodeName: nodes[v.Node], Faults: NodeFaults(t.Faults), VolumeNote: t.VolumeNote, Finding: toFindingJSON(findings.Of(t))}
+		NodeName: nodes[v.Node], Faults: NodeFaults(t.Faults), VolumeNote: t.VolumeNote, Finding: toFindingJSON(findings.Of(t)),
+		Canary: t.Canary}
 	for _, a := range v.Attachments {
 		out.Attachments = append(out.Attachments, attachmentJSON{a, nets.Of(a.Network)})
 	}

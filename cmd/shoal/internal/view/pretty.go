@@ -94,6 +94,7 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		}
 		p.line(1, "Message", u.Message)
 	}
+	prettyCanary(p, v.Canary, s.Canary)
 	if len(v.Spec.Constraints)+len(v.Spec.Spread)+v.Spec.MaxPerNode > 0 {
 		p.head("Placement")
 		if len(v.Spec.Constraints) > 0 {

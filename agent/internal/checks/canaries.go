@@ -1,0 +1,48 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// forgottenCanary is the age at which a canary that waits for a person is worth a warning.
+const forgottenCanary = 24 * time.Hour
+
+// Canaries checks that the canaries have their replicas and their shares. It says nothing if there is none.
+func Canaries(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	c := n.Cluster()
+	for _, s := range c.Services {
+		if client.ActiveCanary(s) != nil {
+			r.Add("canaries", canaryFinding(s, c.Nodes))
+		}
+	}
+}
+
+func canaryFinding(s *shoalv1.Service, nodes []*shoalv1.NodeInfo) doctor.Finding {
+	c, name, line := s.Canary, s.GetSpec().GetName(), client.CanaryLine(s)
+	for _, n := range nodes {
+		if n.Status == spec.NodeReady && n.Level < spec.LevelCanary {
+			return doctor.Warn(line+", but the older Shoal on "+n.Name+" ignores the share", "upgrade Shoal on "+n.Name)
+		}
+	}
+	if f := client.WithoutWeights(s); f != nil {
+		return doctor.Warn(line+", but "+f.Node+" ignores the share", f.Message)
+	}
+	look := fmt.Sprintf("see 'shoal svc ps %s', or end it with 'shoal svc rollback %[1]s'", name)
+	switch {
+	case c.GetNew().GetFailures() > 0:
+		return doctor.Warn(fmt.Sprintf("%s; failed replicas: %d; the last: %s", line, c.New.Failures, c.Message), look)
+	case c.Running < c.Desired:
+		return doctor.Warn(line, look)
+	case c.AutoMs == 0 && time.Since(time.UnixMilli(c.StartedAtMs)) > forgottenCanary:
+		return doctor.Warn(line+", for more than a day",
+			fmt.Sprintf("decide with 'shoal svc promote %s' or 'shoal svc rollback %[1]s'", name))
+	}
+	return doctor.OK(line)
+}
