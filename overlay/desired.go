@@ -39,6 +39,9 @@ func (s *State) members(v *spec.View, m *Memo) {
 	if hasOverlay(v) && !v.EncryptAll {
 		vnis = append(vnis, spec.PathNetwork.VNI)
 	}
+	if relay := v.RelayNetwork(); len(v.Addresses) > 0 && !relay.Encrypted {
+		vnis = append(vnis, relay.VNI)
+	}
 	if len(v.Networks) == 0 {
 		return
 	}
@@ -363,7 +366,7 @@ func (s *State) remotes(v *spec.View, n *network) {
 				if n.hasV6 {
 					s.Add(Neigh{n.ns, VXLANDev, router6(p.Number), mac})
 				}
-				s.Add(FDB{n.ns, mac, reach(v, n.Network, p)})
+				s.Add(FDB{n.ns, mac, v.Reach(n.Network, p)})
 			}
 		}
 	}
@@ -378,7 +381,7 @@ func (s *State) remotes(v *spec.View, n *network) {
 			hops[router] = true
 			mac := spec.VTEPMAC(p.Number).String()
 			s.Add(Neigh{n.ns, VXLANDev, router, mac})
-			s.Add(FDB{n.ns, mac, reach(v, n.Network, p)})
+			s.Add(FDB{n.ns, mac, v.Reach(n.Network, p)})
 		}
 		s.Add(Route{Netns: n.ns, Dst: host(a), Metric: metric, Via: router, Dev: VXLANDev, Src: n.gateway(a.Is6()), Onlink: true,
 			MTU: v.PathMTU(n.Network, p, a.Is6())})
@@ -404,7 +407,7 @@ func (s *State) path(v *spec.View, self spec.Peer) {
 			p.Addr.IsValid() && p.Addr.Is4() == v.Underlay.Addr.Is4() {
 			mac := spec.VTEPMAC(p.Number).String()
 			s.Add(Neigh{n.ns, VXLANDev, spec.RouterAddr(p.Number), mac})
-			s.Add(FDB{n.ns, mac, reach(v, n.Network, p)})
+			s.Add(FDB{n.ns, mac, v.Reach(n.Network, p)})
 		}
 	}
 }
@@ -414,10 +417,11 @@ func hasOverlay(v *spec.View) bool {
 	return slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge })
 }
 
-// published tells whether a published port of every node leads to a network.
+// published tells whether a network's packets enter or leave by any node: by a published port, or an egress address.
 func published(v *spec.View, network string) bool {
 	return slices.ContainsFunc(v.Services, func(s spec.Service) bool {
-		return s.Ingress == network && slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress })
+		return s.Ingress == network &&
+			(s.Spec.Egress != "" || slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress }))
 	})
 }
 

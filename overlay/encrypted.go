@@ -151,21 +151,6 @@ func (s *State) encryption(v *spec.View, self spec.Peer) {
 	}
 }
 
-// reach returns where a network's packets for a node go: its underlay address, or that inside
-// of WireGuard. A node that has no key of the generation in use, because its agent was down
-// while it was introduced, is sent to with the one before.
-func reach(v *spec.View, n spec.Network, p spec.Peer) netip.Addr {
-	if !n.Encrypted {
-		return p.Addr
-	}
-	for g := v.Encryption.Use; g > 0 && g >= v.Encryption.Keep; g-- {
-		if _, ok := p.Keys.Of(g); ok {
-			return spec.EncryptedAddr(p.Number, g).Addr()
-		}
-	}
-	return spec.EncryptedAddr(p.Number, v.Encryption.Use).Addr()
-}
-
 // source returns the source address of a network's packets; invalid: that of the way to the
 // receiver, which changes with the keys.
 func source(v *spec.View, n spec.Network) netip.Addr {

@@ -41,7 +41,8 @@ func (v *View) Changes(was *View) Change {
 		c |= ChangedSelf
 	}
 	if !slices.Equal(v.Peers, was.Peers) || !equal(v.Agents, was.Agents, func(a, b *netip.AddrPort) bool { return *a == *b }) ||
-		!slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !maps.Equal(v.Holders, was.Holders) {
+		!slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !maps.Equal(v.Holders, was.Holders) ||
+		!maps.EqualFunc(v.Former, was.Former, slices.Equal) {
 		c |= ChangedPeers
 	}
 	if !equal(v.Networks, was.Networks, func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }) {
@@ -139,7 +140,7 @@ func differing[T any](a, b []T, order func(a, b *T) int, same func(a, b *T) bool
 
 func (s *Sandbox) equal(o *Sandbox) bool {
 	return s.Foreign == o.Foreign && s.Task == o.Task && s.Service == o.Service && s.Name == o.Name && s.Netns == o.Netns && s.DNSPort == o.DNSPort &&
-		s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
+		s.Egress == o.Egress && s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
 			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases) && slices.Equal(a.Links, b.Links)

@@ -45,6 +45,8 @@ type Peer struct {
 	Dark bool
 	// Keys are of its WireGuard devices. Not gossiped.
 	Keys PeerKeys
+	// Floats is set if its agent knows floating addresses. Not gossiped.
+	Floats bool
 }
 
 // Routed tells whether there are routes to the peer, and to its endpoints.
@@ -121,6 +123,7 @@ type Sandbox struct {
 	Foreign     bool // the namespace is another program's (Owner), which may have devices and rules there
 	Task        string
 	Service     string // ID; empty: none
+	Egress      string // name of the floating address that its outgoing connections have; empty: none
 	Name        string
 	Netns       string       // name under NetnsDir
 	Attachments []Attachment // in interface order: eth0, eth1, …
@@ -173,6 +176,9 @@ type View struct {
 	// knows. An address that nobody holds is absent. If all nodes have an address, for a routing daemon to announce,
 	// its holder is the one that they have elected for outgoing connections.
 	Holders map[string]string
+	// Former has the IDs of the nodes that have lately handed each floating address over, newest first. They still
+	// serve their connections.
+	Former map[string][]string
 	// Networks are those this node takes part in, by ID: because a task here is
 	// on them, or because a published port leads there (Service.Ingress).
 	Networks  []Network
