@@ -17,6 +17,7 @@ type Conn struct {
 	Orig, Reply Tuple
 	// Open is set for a connection of TCP or SCTP that was established and can still carry data.
 	Open bool
+	Mark uint32
 
 	family         uint8
 	orig, id, zone []byte
@@ -49,6 +50,8 @@ func Conns(family uint8) ([]Conn, error) {
 				c.Proto, c.Orig = tuple(v)
 			case vnl.CTA_TUPLE_REPLY:
 				_, c.Reply = tuple(v)
+			case vnl.CTA_MARK:
+				c.Mark = u32of(v)
 			case vnl.CTA_ID:
 				c.id = v
 			case vnl.CTA_ZONE:

@@ -287,14 +287,23 @@ const sizeofSockID = 48
 // a reset (SOCK_DESTROY, sock_diag(7)). It returns how many; errors.ErrUnsupported where
 // the kernel can't (CONFIG_INET_DIAG_DESTROY). Use it within Do.
 func ResetTCP(addrs []netip.Addr) (n int, err error) {
+	return ResetTCPFunc(func(from, to netip.AddrPort) bool {
+		return slices.Contains(addrs, from.Addr()) || slices.Contains(addrs, to.Addr())
+	})
+}
+
+// ResetTCPFunc ends the connections that match selects by their local and remote ends, as ResetTCP does.
+func ResetTCPFunc(match func(from, to netip.AddrPort) bool) (n int, err error) {
 	const connected = (1<<13 - 1) &^ (1<<tcpTimeWait | 1<<tcpClose | 1<<tcpListen | 1) // TCP_ESTABLISHED is 1, TCP_NEW_SYN_RECV 12
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {                      // a socket of IPv6 may have IPv4's
 		ids, err := Dump(func() (ids [][]byte, err error) {
 			req := vnl.NewNetlinkRequest(vnl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
 			req.AddData(diagRequest{family: family, protocol: unix.IPPROTO_TCP, states: connected})
 			err = req.ExecuteIter(unix.NETLINK_INET_DIAG, vnl.SOCK_DIAG_BY_FAMILY, func(msg []byte) bool {
-				from, to := diagAddr(msg, diagSourceAddr), diagAddr(msg, diagRemoteAddr)
-				if len(msg) >= 4+sizeofSockID && (slices.Contains(addrs, from.Unmap()) || slices.Contains(addrs, to.Unmap())) {
+				end := func(addr, port int) netip.AddrPort {
+					return netip.AddrPortFrom(diagAddr(msg, addr).Unmap(), binary.BigEndian.Uint16(msg[port:]))
+				}
+				if len(msg) >= 4+sizeofSockID && match(end(diagSourceAddr, diagSourcePort), end(diagRemoteAddr, diagSourcePort+2)) {
 					ids = append(ids, slices.Clone(msg[4:4+sizeofSockID]))
 				}
 				return true
