@@ -24,6 +24,7 @@ type inputs struct {
 	// sandboxes are those on this node; adopted: they include those of an earlier agent
 	sandboxes []spec.Sandbox
 	adopted   bool
+	egresses  egresses
 	// first: no View was complete yet, and meetWait isn't over
 	first bool
 	// refused reports endpoints to leave out; nil: none.
@@ -131,7 +132,7 @@ func compose(in inputs) *spec.View {
 		}
 		for i := range in.assigned.Services {
 			s := &in.assigned.Services[i]
-			if slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) {
+			if slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) || s.Spec.Egress != "" {
 				// A bridge network exists on one node only.
 				// An encrypted one exists only on nodes with WireGuard.
 				if n, ok := in.assigned.Network(s.Ingress); ok && (n.Node == "" || n.Node == in.self) && (!n.Encrypted || in.underlay.EncryptionPort != 0) {
@@ -180,7 +181,7 @@ func compose(in inputs) *spec.View {
 			return !ok
 		})
 		if known {
-			s.Ports, s.Service = hostPorts[s.Task], services[s.Task]
+			s.Ports, s.Service, s.Egress = hostPorts[s.Task], services[s.Task], in.egresses[s.Task]
 			v.Sandboxes = append(v.Sandboxes, s)
 		}
 	}
@@ -210,6 +211,7 @@ func peers(in inputs, partners []*spec.Node) []spec.Peer {
 	if in.assigned != nil {
 		for _, n := range partners {
 			p := spec.Peer{ID: n.ID, Name: n.Name, Number: n.Number, Addr: n.Addr, Liveness: spec.PeerDead, ControlPort: n.ControlPort, GossipPort: n.GossipPort, Keys: spec.ToPeerKeys(n.EncryptionKeys)}
+			p.Floats = n.Level >= spec.LevelAddresses
 			if n.DataPathAddr.IsValid() {
 				p.Addr = n.DataPathAddr
 			}

@@ -133,6 +133,7 @@ type Dataplane struct {
 type made struct {
 	of          *Assignment
 	managers    managers
+	egresses    egresses
 	view, shown *spec.View // nil: none yet
 }
 
@@ -280,8 +281,10 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 	d.progress.update(func(p *progress) { ticket = p.requested })
 	wakes, src := d.wakes.Load(), d.cfg.Sources
 	here, assigned, snap := src.Here(), src.Assigned(), d.gossip.Snapshot()
+	d.made.egresses = d.made.egresses.update(assigned, here.Sandboxes)
 	v := compose(inputs{
-		self: d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
+		egresses: d.made.egresses,
+		self:     d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
 		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(), standIn: standIns(src), managers: &d.made.managers,
 	})
 	if v.Complete {

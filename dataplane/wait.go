@@ -51,7 +51,7 @@ func (d *Dataplane) Wired(ctx context.Context, t spec.Task) error {
 				return fmt.Errorf("%s: %s", o.Op, o.Err)
 			}
 		}
-		return nil
+		return d.unbound(t.ID)
 	})
 	if err != nil {
 		return fmt.Errorf("network of task %s is not ready: %w", t.Name, err)

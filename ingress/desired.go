@@ -22,7 +22,8 @@ func Desired(v *spec.View) State {
 		return s // and nothing is to be removed
 	}
 	s.Complete = v.Complete
-	b := &builder{v: v, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{}, taken: map[sourcePortsKey]takenPorts{}}
+	b := &builder{v: v, self: self, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{},
+		taken: map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{}}
 	for _, n := range v.Networks {
 		if n.Internal || len(n.Subnets) == 0 {
 			continue // no way out
@@ -45,6 +46,8 @@ func Desired(v *spec.View) State {
 		}
 	}
 	b.sourcePorts()
+	b.egress()
+	b.floating()
 	return s
 }
 
@@ -55,16 +58,25 @@ type network struct {
 }
 
 type builder struct {
-	v *spec.View
+	v    *spec.View
+	self spec.Peer
 	*State
-	nets  map[string]*network // by ID
-	slots map[localKey]bool
-	taken map[sourcePortsKey]takenPorts
+	nets   map[string]*network // by ID
+	slots  map[localKey]bool
+	taken  map[sourcePortsKey]takenPorts
+	direct map[tableKey]bool // tables that have their Direct addresses
 }
 
-// at tells whether a port is published to clients of a family.
-func at(p spec.Port, v6 bool) bool {
-	return p.Published != 0 && p.Validate() == nil && (!p.Addr.IsValid() || p.Addr.Is6() == v6)
+// at tells whether a port is published to clients of a family. A port of a floating address gets its IP address.
+func (b *builder) at(p *spec.Port, v6 bool) bool {
+	if p.Published == 0 || p.Validate() != nil {
+		return false
+	}
+	if p.Floating != "" {
+		p.Addr = addrOf(b.address(p.Floating), v6)
+		return p.Addr.IsValid()
+	}
+	return !p.Addr.IsValid() || p.Addr.Is6() == v6
 }
 
 func (b *builder) service(svc spec.Service, v6 bool) {
@@ -73,7 +85,7 @@ func (b *builder) service(svc spec.Service, v6 bool) {
 		return
 	}
 	for _, p := range svc.Ports {
-		if !at(p, v6) {
+		if !b.at(&p, v6) {
 			continue
 		}
 		owner := objects.Owner{Kind: objects.Service, ID: svc.ID, Name: svc.Spec.Name}
@@ -113,7 +125,7 @@ func (b *builder) sandbox(sb spec.Sandbox, v6 bool) {
 	})
 	owner := objects.Owner{Kind: objects.Task, ID: sb.Task, Name: sb.Name}
 	for _, p := range sb.Ports {
-		if !at(p, v6) {
+		if !b.at(&p, v6) {
 			continue
 		}
 		if drains {
@@ -153,26 +165,37 @@ func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.Ad
 	b.Add(o)
 	b.owners[o.Key()] = owner
 	v6 := to.Addr().Is6()
-	node := b.v.Underlay.Addr
-	if node.Is6() != v6 {
-		node = netip.Addr{}
+	if p.Floating != "" {
+		b.lent[o.Key()] = true
 	}
 	if !p.Addr.IsLoopback() {
 		b.take("", v6, p.Protocol, p.Published)
 	}
-	b.Add(HostTable{Name: TableName(b.v.Instance), Node: node, V6: v6})
+	b.Add(b.hostTable(v6))
 	if !v6 {
 		b.Add(Localnet{n.dev})
 	}
+	b.Add(b.table(n, v6))
+	b.Add(Entry{Netns: n.ns, Protocol: p.Protocol, To: to})
+	return true
+}
+
+func (b *builder) hostTable(v6 bool) HostTable {
+	node := b.v.Underlay.Addr
+	if node.Is6() != v6 {
+		node = netip.Addr{}
+	}
+	return HostTable{Name: TableName(b.v.Instance), Node: node, V6: v6}
+}
+
+func (b *builder) table(n *network, v6 bool) Table {
 	var subnets []string
 	for _, s := range n.Subnets {
 		if s.Addr().Is6() == v6 {
 			subnets = append(subnets, s.String())
 		}
 	}
-	b.Add(Table{Netns: n.ns, Subnets: strings.Join(subnets, " "), Out: n.out[v6], V6: v6})
-	b.Add(Entry{Netns: n.ns, Protocol: p.Protocol, To: to})
-	return true
+	return Table{Netns: n.ns, Subnets: strings.Join(subnets, " "), Out: n.out[v6], V6: v6}
 }
 
 // local adds a published port with a balancer of this node's tasks.
@@ -199,7 +222,7 @@ func (b *builder) local(n *network, owner objects.Owner, p spec.Port, v6 bool, t
 // nodes adds the nodes that replies may have to go to.
 func (b *builder) nodes(n *network, v6 bool) {
 	for _, p := range b.v.Peers {
-		if p.ID != b.v.Self && p.Routed() && p.Number >= 1 && p.Number <= spec.MaxNodes {
+		if p.ID != b.v.Self && routable(p) {
 			b.Add(Node{Netns: n.ns, Number: p.Number, MTU: b.v.PathMTU(n.Network, p, v6), V6: v6})
 		}
 	}
@@ -238,9 +261,18 @@ func localBackends(v *spec.View, service string, n spec.Network, v6 bool) (takes
 // is published with mode local; ok is false if there is no such port. An
 // external load balancer asks for it, to choose nodes.
 func Health(v *spec.View, published uint16, protocol string) (localReplicas int, ok bool) {
+	return HealthAt(v, "", published, protocol)
+}
+
+// HealthAt returns what Health does, for the port at one floating address, given by its name. Without a name it
+// returns the most replicas that the port has at any address.
+func HealthAt(v *spec.View, address string, published uint16, protocol string) (localReplicas int, ok bool) {
 	for _, svc := range v.Services {
 		for _, p := range svc.Ports {
 			if p.Mode != spec.PortLocal || p.Published != published || p.Protocol != protocol {
+				continue
+			}
+			if address != "" && p.Floating != address && (p.Floating != "" || p.Addr.IsValid()) {
 				continue
 			}
 			ok = true
@@ -276,7 +308,10 @@ func TableName(instance string) string {
 const DevPrefix = reserved.DevEgress
 
 // HostDev is the host's end of a network's way out.
-func HostDev(id string) string {
+func HostDev(id string) string { return devName(DevPrefix, id) }
+
+// devName names the device of a network or task.
+func devName(prefix, id string) string {
 	plain := len(id) == spec.IDLen && !strings.ContainsFunc(id, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9')
 	})
@@ -284,7 +319,7 @@ func HostDev(id string) string {
 		h := sha256.Sum256([]byte(id))
 		id = strings.ToLower(base32.StdEncoding.EncodeToString(h[:]))[:spec.IDLen]
 	}
-	return DevPrefix + id
+	return prefix + id
 }
 
 // Devices in the ovns, as package overlay names them.

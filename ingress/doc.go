@@ -49,6 +49,27 @@
 // address is pinned on the way out (a translation to itself), because another
 // table may masquerade everything.
 //
+// # Floating addresses
+//
+// The holder has a floating address as a local one, so its published ports answer there. The rest is the same
+// static rules on every node, and elements that follow View.Holders and View.Former ([Floating]):
+//
+//   - The holder and the former holders are a chain. Each hands the packets of connections that it doesn't
+//     know to the next, by the [Relay], and the last one resets them. All other nodes point at the head. So a node
+//     has the right rule before it takes the address, and so have nodes that get an egress's replies by ECMP.
+//   - A former holder takes packets without having the address, by a mark and a routing table of its own.
+//   - Each node copies a segment of each connection to its witness, whose rules note it in a set. When the node
+//     leaves the chain, the witness prompts the clients to send a segment, which the holder resets.
+//
+// # Egress addresses
+//
+//	task ─► ovns on A ──────── vx ─► ovns on holder ─────── way out ─► host ─────────► outside
+//	        source: floating address   source: the Exit's Link         source: floating address
+//
+// The task's node decides by the task's device ([Bound]), and refuses whatever would take another way. After that
+// the source address alone tells what to do ([Exit], [Alias]), so no node with a stale View can give the connection
+// its own address. Replies return like those of a published port.
+//
 // # IPv6
 //
 // A network with an IPv6 subnet has all of this twice, in tables, routes and rules of each

@@ -57,6 +57,10 @@ type HostTable struct {
 	Node  netip.Addr
 	V6    bool
 	Fault string
+	// Floating adds the rules for floating addresses. Their outgoing connections avoid the ports that are
+	// Taken, which is as in [SourcePorts].
+	Floating bool
+	Taken    string
 	// Deprecated: HighAt is always empty. See [SourcePorts].
 	HighAt string
 }
@@ -112,6 +116,7 @@ type Table struct {
 	Out     netip.Addr // the ovns's address on its way out
 	V6      bool
 	Fault   string
+	Egress  bool // it has the rules for egress addresses
 }
 
 // Node is another node as a place to send replies to: mark, zone, rule, route.
@@ -203,6 +208,16 @@ func Is6(o Object) bool {
 		return o.V6
 	case SourcePorts:
 		return o.V6
+	case Floating:
+		return o.Addr.Is6()
+	case Bound:
+		return o.V6
+	case Exit:
+		return o.Addr.Is6()
+	case Alias:
+		return o.Link.Is6()
+	case Direct:
+		return o.Addr.Is6()
 	}
 	return false
 }
@@ -408,8 +423,9 @@ type State struct {
 	objects.Set[Object]
 }
 
-// Lent reports whether a wanted port leads to a container of another program. Such programs, podman
-// for instance, hold the ports that they publish themselves.
+// Lent reports whether a wanted port is published whatever the host's programs listen at. It may lead to a
+// container of another program: podman, for instance, holds the ports that it publishes itself. Or it is at a
+// floating address, which is the cluster's: programs keep the port at the node's own addresses.
 func (s State) Lent(p Port) bool { return s.lent[p.Key()] }
 
 // making is the order in which one object needs the other.
@@ -424,7 +440,7 @@ func (s State) Objects() []Object { return s.Sorted(making) }
 // owner tells whose object o is.
 func (s State) owner(o Object) objects.Owner {
 	switch x := o.(type) {
-	case Port:
+	case Port, Bound:
 		if n, ok := s.owners[x.Key()]; ok {
 			return n
 		}

@@ -132,6 +132,7 @@ suite_vm-long() {
     'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$'
 }
 ingress_tests='TestIngress TestSamePort TestBulk TestEnds TestLocalAndHost TestNoBackend'
+ingress_tests+=' TestFloatingPorts TestHandover TestEgress'
 
 # The data path on Debian's kernels, over virtio-net: see docs/vms.md. kernels:6.12 runs one kernel.
 suite_kernels() {

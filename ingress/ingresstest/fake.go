@@ -205,9 +205,10 @@ func (f *Fake) put(target ingress.Object) error {
 		err = device(o.Dev)
 	case ingress.Route:
 		err = device(o.Dev)
-	case ingress.Private, ingress.Kept, ingress.Port:
+	case ingress.Relay, ingress.Hop:
+	case ingress.Private, ingress.Kept, ingress.Port, ingress.Floating, ingress.Alias:
 		err = needs(ingress.HostTable{})
-	case ingress.Node, ingress.Entry, ingress.Local:
+	case ingress.Node, ingress.Entry, ingress.Local, ingress.Bound, ingress.Exit, ingress.Direct:
 		err = needs(ingress.Table{Netns: netns})
 	case ingress.SourcePorts:
 		if err = needs(ingress.HostTable{}); netns != "" {
@@ -229,12 +230,12 @@ func (f *Fake) remove(o ingress.Object) {
 		switch o.(type) {
 		case ingress.HostTable:
 			switch x.(type) {
-			case ingress.Private, ingress.Port:
+			case ingress.Private, ingress.Port, ingress.Floating, ingress.Alias:
 				delete(f.objects, k)
 			}
 		case ingress.Table:
 			switch x.(type) {
-			case ingress.Node, ingress.Entry, ingress.Local:
+			case ingress.Node, ingress.Entry, ingress.Local, ingress.Bound, ingress.Exit, ingress.Direct:
 				if ingress.NetnsOf(x) == ingress.NetnsOf(o) {
 					delete(f.objects, k)
 				}

@@ -120,6 +120,7 @@ type lab struct {
 	state   map[int]spec.EndpointState // of the replica on each node; absent: none
 	ports   []spec.Port
 	noPorts bool
+	floats
 }
 
 func newLab(t *testing.T, datapath string) *lab {
@@ -236,6 +237,7 @@ func (n *node) view() *spec.View {
 			v.Sandboxes = append(v.Sandboxes, b)
 		}
 	}
+	l.addTo(v, n)
 	v.Sort()
 	return v
 }

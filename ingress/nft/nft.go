@@ -7,6 +7,8 @@
 //	route      protocol 84 (ingress.RouteProtocol)
 //	rule       in an ovns, protocol 84
 //	sysctl     route_localnet of a device of the overlay
+//	device     the relay, by its name and alias
+//	delivery   routes and rules of floating addresses on the host, protocol 85
 //
 // # Reserved ports
 //
@@ -28,6 +30,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/google/nftables"
@@ -63,6 +66,13 @@ type Dataplane struct {
 	names    map[string]string   // of programs by their socket's inode
 	read     map[string]*reading // of namespaces, "" the host's table
 	addrs    hostAddrs
+	// settled has the floating addresses and bound tasks as they were when their connections were last checked.
+	settled map[any]ingress.Object
+	noRelay bool // the device was absent, and hasn't been wanted since
+	// prompts are the goroutines of promptOrphans. They end with prompting.
+	prompts    sync.WaitGroup
+	prompting  context.Context
+	endPrompts context.CancelFunc
 }
 
 // reading is what was last read of a namespace's table and routes, and of what.
@@ -107,13 +117,19 @@ func New(cfg Config) *Dataplane {
 		cfg.Log = slog.Default()
 	}
 	return &Dataplane{cfg: cfg, log: cfg.Log, table: ingress.TableName(cfg.Instance),
-		reserved: map[reservation]socket{}, names: map[string]string{}, read: map[string]*reading{}}
+		reserved: map[reservation]socket{}, names: map[string]string{}, read: map[string]*reading{},
+		settled: map[any]ingress.Object{}}
 }
 
 // Close releases the reserved ports. The Dataplane can be used again.
 func (d *Dataplane) Close() {
 	for k := range d.reserved {
 		d.release(k)
+	}
+	if d.prompting != nil {
+		d.endPrompts()
+		d.prompts.Wait()
+		d.prompting = nil
 	}
 }
 
@@ -160,6 +176,7 @@ func (d *Dataplane) Observe(ctx context.Context, want ingress.State) (ingress.St
 			return have, fmt.Errorf("network %s: %w", w.Network, err)
 		}
 	}
+	d.checkBound(want, &have)
 	return have, nil
 }
 
@@ -190,7 +207,7 @@ func (d *Dataplane) observeHost(want, here ingress.State, have *ingress.State) e
 			have.Add(o)
 		}
 	}
-	return nil
+	return errors.Join(d.observeRelay(want, have), d.checkFloating(have))
 }
 
 // observeTable reads a family's table of the host.
@@ -206,6 +223,9 @@ func (d *Dataplane) observeTable(f fam, want ingress.State, have *ingress.State)
 	o.Fault = hostRules(o).Fault(t)
 	have.Add(o)
 	observeSourcePorts(f, t, "", want, have)
+	if err := observeFloating(f, t, want, have); err != nil {
+		return err
+	}
 	private, err := f.elems(d.table, setPrivate)
 	if err != nil {
 		return err
@@ -299,7 +319,7 @@ func observeNetns(f fam, ns string, want ingress.State, have *ingress.State) err
 				have.Add(ingress.Entry{Netns: ns, Protocol: proto, To: netip.AddrPortFrom(a, port)})
 			}
 		}
-		if err := observeLocals(f, t, ns, want, have); err != nil {
+		if err := errors.Join(observeLocals(f, t, ns, want, have), observeEgress(f, t, ns, want, have)); err != nil {
 			return err
 		}
 	}
@@ -535,6 +555,21 @@ func (d *Dataplane) put(o ingress.Object) error {
 		return putLocal(o)
 	case ingress.SourcePorts:
 		return d.putSourcePorts(o)
+	case ingress.Floating:
+		return d.putFloating(o)
+	case ingress.Relay:
+		d.noRelay = false
+		return putRelay(o)
+	case ingress.Hop:
+		return putHop(o)
+	case ingress.Alias:
+		return famOf(o).put(d.table, aliasElem(o))
+	case ingress.Exit:
+		return famOf(o).put(ingress.NetnsTable, exitElems(o)...)
+	case ingress.Direct:
+		return famOf(o).put(ingress.NetnsTable, directElem(o))
+	case ingress.Bound:
+		return d.putBound(o)
 	}
 	return fmt.Errorf("%s can't be created", o)
 }
@@ -572,6 +607,20 @@ func (d *Dataplane) del(o ingress.Object) error {
 		return delLocal(o)
 	case ingress.SourcePorts:
 		return d.delSourcePorts(o)
+	case ingress.Floating:
+		return d.delFloating(o)
+	case ingress.Relay:
+		return delRelay()
+	case ingress.Hop:
+		return delHop(o)
+	case ingress.Alias:
+		return famOf(o).remove(d.table, aliasElem(o))
+	case ingress.Exit:
+		return famOf(o).remove(ingress.NetnsTable, exitElems(o)...)
+	case ingress.Direct:
+		return famOf(o).remove(ingress.NetnsTable, directElem(o))
+	case ingress.Bound:
+		return d.delBound(o)
 	}
 	return fmt.Errorf("%s can't be deleted", o)
 }
@@ -681,7 +730,8 @@ func Cleanup(instance string) error {
 func (d *Dataplane) Cleanup() error {
 	d.Close()
 	return d.do("", func() error {
-		return errors.Join(fam(false).delTable(d.table), fam(true).delTable(d.table), delRoutes())
+		return errors.Join(fam(false).delTable(d.table), fam(true).delTable(d.table), delRoutes(),
+			delDeliveries(), delRelay())
 	})
 }
 

@@ -54,7 +54,8 @@ func (d *Dataplane) reservable(ports int) (map[fam][]netip.Addr, error) {
 		}
 		d.addrs = hostAddrs{stamp: stamp, due: now.Add(sweepPeriod), addrs: map[fam][]netip.Addr{}}
 		for _, a := range as {
-			if ip := addrOf(a.IP); !ip.IsLoopback() && !isOut(ip) && !(ip.Is6() && ip.IsLinkLocalUnicast()) {
+			if ip := addrOf(a.IP); !ip.IsLoopback() && !isOut(ip) && !relayNets[false].Contains(ip) &&
+				!(ip.Is6() && ip.IsLinkLocalUnicast()) {
 				d.addrs.addrs[fam(ip.Is6())] = append(d.addrs.addrs[fam(ip.Is6())], ip)
 			}
 		}

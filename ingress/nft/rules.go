@@ -203,8 +203,12 @@ var (
 func hostRules(o ingress.HostTable) nft.Ruleset {
 	way, f := ingress.DevPrefix+"*", fam(o.V6)
 	loopback, addrPortType, targetType := loopbacks[f], f.addrPortType(), nftables.MustConcatSetType(*f.addr(), nftables.TypeInetService)
+	elsewhere := fibType(expr.CmpOpNeq)
+	if o.Floating {
+		elsewhere = r(elsewhere, notMarkLocal)
+	}
 	translate := []nft.Rule{
-		r(fibType(expr.CmpOpNeq), nft.Return),
+		r(elsewhere, nft.Return),
 		r(f.portKey(true, false), nft.In(setKept), nft.Return),
 		r(f.portKey(true, false), f.dnatMap(mapAddrPorts)),
 		r(f.portKey(false, false), f.dnatMap(mapPorts)),
@@ -231,7 +235,7 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 		// The kernel has no route_localnet for IPv6: what is sent to ::1 would get no answer.
 		us = append([]nft.Rule{r(daddr(loopback), nft.Return)}, translate...)
 	}
-	return nft.Ruleset{
+	rs := nft.Ruleset{
 		Family: f.nft(),
 		Name:   o.Name, Keep: isSourceChain,
 		Sets: []nft.Set{
@@ -250,6 +254,11 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			nft.At(reserved.SNAT, post...),
 		},
 	}
+	if o.Floating {
+		addFloating(&rs, o)
+		prepend(&rs, reserved.SNAT, aliasRules(o)...)
+	}
+	return rs
 }
 
 func be16(p uint16) []byte { return []byte{byte(p >> 8), byte(p), 0, 0} }
@@ -361,7 +370,7 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 	if !f { // SCTP over IPv6 can't be rejected in a way that its clients understand: the local stack aborts it
 		refuse = append(refuse, r(nft.IIF(out), own, nft.L4Proto(unix.IPPROTO_SCTP), rejectINIT))
 	}
-	return nft.Ruleset{
+	rs := nft.Ruleset{
 		Family: f.nft(),
 		Name:   ingress.NetnsTable, Keep: func(chain string) bool { return isLocalChain(chain) || isSourceChain(chain) },
 		Sets: []nft.Set{
@@ -385,6 +394,10 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 			nft.At(reserved.Away, away...),
 		},
 	}
+	if o.Egress {
+		addEgress(&rs, o)
+	}
+	return rs
 }
 
 // Offsets: RFC 9293 (TCP), RFC 768 (UDP), RFC 792 (ICMP).

@@ -15,6 +15,13 @@ import (
 
 func isSourceChain(name string) bool { return name == reserved.SourcePorts.Chain }
 
+// within matches packets whose port at an offset of the transport header is in a range.
+func within(offset uint32, ports ingress.PortRange) nft.Rule {
+	port := func(p uint16) []byte { return binary.BigEndian.AppendUint16(nil, p) }
+	return nft.Of(nft.LoadTransport(1, offset, 2),
+		&expr.Range{Op: expr.CmpOpEq, Register: 1, FromData: port(ports.First), ToData: port(ports.Last)})
+}
+
 // sourceChain translates tasks' outgoing connections before the overlay's masquerade does. Only a
 // connection's first translation counts. pending says that flows with taken ports may still exist.
 func sourceChain(o ingress.SourcePorts, pending bool) nft.Chain {
@@ -23,7 +30,6 @@ func sourceChain(o ingress.SourcePorts, pending bool) nft.Chain {
 	if o.Netns == "" {
 		c = nft.At(reserved.SourcePorts, r(nft.OIF(ingress.DevPrefix+"*"), nft.Return), r(notIn(nft.SAddr, egress[f]), nft.Return))
 	}
-	port := func(p uint16) []byte { return binary.BigEndian.AppendUint16(nil, p) }
 	for _, protocol := range []string{spec.TCP, spec.UDP, spec.SCTP} {
 		if o.Ranges(protocol) == nil {
 			continue
@@ -31,8 +37,7 @@ func sourceChain(o ingress.SourcePorts, pending bool) nft.Chain {
 		is := nft.L4Proto(protoNum(protocol))
 		kept, spare := o.Free(protocol)
 		for _, k := range kept {
-			within := nft.Of(nft.LoadTransport(1, 0, 2), &expr.Range{Op: expr.CmpOpEq, Register: 1, FromData: port(k.First), ToData: port(k.Last)})
-			c.Rules = append(c.Rules, r(is, within, nft.MasqTo(k.First, k.Last)))
+			c.Rules = append(c.Rules, r(is, within(0, k), nft.MasqTo(k.First, k.Last)))
 		}
 		rest := nft.MasqTo(spare.First, spare.Last)
 		if spare == (ingress.PortRange{}) {

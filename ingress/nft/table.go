@@ -2,6 +2,8 @@ package nft
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/google/nftables"
 
@@ -55,6 +57,37 @@ func (f fam) elems(table, name string) (map[string]elem, error) {
 		out[string(e.Key)] = elem{set: name, key: e.Key, val: e.Val, chain: e.Chain}
 	}
 	return out, err
+}
+
+// sets are the elements of some sets, by set and key.
+type sets map[string]map[string]elem
+
+// readSets reads those of some sets that a table has.
+func (f fam) readSets(t *nft.Table, names ...string) (out sets, err error) {
+	out = sets{}
+	for _, name := range names {
+		if t.Sets[name] != nil && err == nil {
+			out[name], err = f.elems(t.Name, name)
+		}
+	}
+	return out, err
+}
+
+// keys lists the keys that any of the sets has.
+func (s sets) keys() (out []string) {
+	for _, es := range s {
+		out = slices.AppendSeq(out, maps.Keys(es))
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// match reports whether the sets have all elements of there, and no key of gone.
+func (s sets) match(there, gone []elem) bool {
+	return !slices.ContainsFunc(there, func(e elem) bool {
+		is, ok := s[e.set][string(e.key)]
+		return !ok || string(is.val) != string(e.val)
+	}) && !slices.ContainsFunc(gone, func(e elem) bool { return s[e.set][string(e.key)].key != nil })
 }
 
 // put sets elements, replacing those of the same key, in one transaction.

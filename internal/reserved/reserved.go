@@ -8,6 +8,7 @@ package reserved
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -106,9 +107,40 @@ var (
 	SourcePortsOut = Hook{Network, TableIngress, "source-ports", NAT, Postrouting, 96, "keeps packets to the outside off the ports of modes local and host"}
 )
 
+// Chains of package ingress/nft that exist only in a cluster with floating addresses.
+var (
+	Witness = Hook{Host, TablePublish, "witness", Filter, Prerouting, -310,
+		"remembers another node's connections at floating addresses"}
+	Floating = Hook{Host, TablePublish, "floating", Filter, Prerouting, -110,
+		"hands unknown connections at floating addresses to the former holder, or resets them"}
+	Answers = Hook{Host, TablePublish, "floating-answers", Filter, Input, -10,
+		"hands answers by UDP and SCTP to the node whose egress they belong to"}
+	Prompts = Hook{Host, TablePublish, "prompts", Filter, Output, -300,
+		"keeps the witness's segments to clients out of conntrack"}
+	AliasIn = Hook{Host, TablePublish, "egress-input", NAT, Input, 95,
+		"gives connections to the holder's own programs their egress address"}
+	AliasLeak = Hook{Host, TablePublish, "egress-leak", Filter, Postrouting, 300,
+		"drops what would leave without its egress address"}
+	EgressGuard = Hook{Network, TableIngress, "egress", Filter, Forward, 150,
+		"refuses connections that would leave without their egress address, after IPVS"}
+	EgressSource = Hook{Network, TableIngress, "egress-source", NAT, Postrouting, 94,
+		"gives connections their egress address, or the address that stands for it on the egress link"}
+)
+
+// Addresses that never leave a node.
+var (
+	// RelayNet and RelayNet6 have the gateways that stand for nodes on DevRelay.
+	RelayNet  = netip.MustParsePrefix("240.84.0.0/16")
+	RelayNet6 = netip.MustParsePrefix("fd53:686f:616c:1::/112")
+	// EgressLinks and EgressLinks6 have the addresses that stand for an egress address on a network's egress link.
+	EgressLinks  = netip.MustParsePrefix("241.0.0.0/8")
+	EgressLinks6 = netip.MustParsePrefix("fd53:686f:616c:2::/64")
+)
+
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
-	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away, SourcePorts, SourcePortsOut}
+	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away, SourcePorts, SourcePortsOut,
+	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
 // nftables tables. Those of the host begin with the instance's name.
 const (
@@ -143,6 +175,8 @@ const (
 	DevTemp   = "sht"
 	// DevWireGuard has 0 or 1 after it.
 	DevWireGuard = "shw"
+	// DevRelay carries packets for floating addresses between nodes.
+	DevRelay = "shrelay"
 )
 
 // The eBPF programs of package fastpath/tc.
@@ -170,6 +204,10 @@ const (
 	// RuleReplies is after the rule of the local table (0), and before the main table's (32766,
 	// ip-rule(8)).
 	RuleReplies = 1000
+	// ProtoFloating, RuleFloating and TableFloating deliver packets to a former holder of a floating address.
+	ProtoFloating = 85
+	RuleFloating  = 990
+	TableFloating = 0x53690000
 	// MetricUnreachable yields to whatever else there is for the same prefix.
 	MetricUnreachable = 1 << 24
 )
@@ -181,6 +219,10 @@ const (
 	MarkLeastConn uint32 = 0x50000000
 	MarkHash      uint32 = 0x60000000
 )
+
+// MarkFloating marks packets in the host's namespace that a former holder takes. In a network's namespace,
+// it and the holder's number mark connections with an egress address.
+const MarkFloating uint32 = 0x30000000
 
 // Value is a name or number that is no hook.
 type Value struct {
@@ -220,6 +262,14 @@ var Values = []Value{
 	{"rule priority", Network, RuleReplies, "leads replies to the node's routing table"},
 	{"route protocol", Network, ProtoOverlay, "routes to endpoints and subnets, also in tasks"},
 	{"route protocol", Network, ProtoIngress, "routes and rules of published ports, also in the host's namespace"},
+	{"device", Host, DevRelay, "VXLAN device with VNI 4094: packets for floating addresses between nodes"},
+	{"address", Host, fmt.Sprint(RelayNet, ", ", RelayNet6), "nodes as gateways on that device"},
+	{"address", Host, fmt.Sprint(EgressLinks, ", ", EgressLinks6), "stand for egress addresses on egress links"},
+	{"mark", Network, MarkFloating, "and the holder's number: connections with an egress address; 0: this node holds it"},
+	{"mark", Host, MarkFloating, "packets that a former holder of a floating address takes"},
+	{"routing table", Host, uint32(TableFloating), "delivers these packets to the node's programs"},
+	{"rule priority", Host, RuleFloating, "leads them to that table"},
+	{"route protocol", Host, ProtoFloating, "these rules and routes, and the routes to the gateways"},
 	{"route metric", Network, MetricUnreachable, "unreachable routes below those to endpoints"},
 }
 

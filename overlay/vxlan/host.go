@@ -143,7 +143,8 @@ func foreignLinks() ([]string, error) {
 	}
 	var out []string
 	for _, l := range links {
-		if n := l.Attrs().Name; l.Attrs().Flags&net.FlagLoopback == 0 && !strings.HasPrefix(n, overlay.HostPrefix) && !strings.HasPrefix(n, overlay.WireGuardPrefix) {
+		if n := l.Attrs().Name; l.Attrs().Flags&net.FlagLoopback == 0 && !strings.HasPrefix(n, overlay.HostPrefix) && !strings.HasPrefix(n, overlay.WireGuardPrefix) &&
+			n != reserved.DevRelay {
 			out = append(out, n)
 		}
 	}
