@@ -35,8 +35,7 @@ func (goesOn) Is(target error) bool { return target == ErrGoesOn }
 // Volumes returns what the managers know of volumes. With an older leader the answer is empty, and not Tracked.
 func (c *Client) Volumes(ctx context.Context, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
 	resp, err := c.Control.ListVolumes(ctx, connect.NewRequest(req))
-	code := connect.CodeOf(err)
-	if code == connect.CodeUnimplemented || code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "runs an older version") {
+	if unknownCall(err) {
 		return &shoalv1.ListVolumesResponse{}, nil
 	}
 	if err != nil {
@@ -260,4 +259,11 @@ func WaitsForData(message string) (cause, choices string, ok bool) {
 		return "", "", false
 	}
 	return strings.Cut(message, spec.BeforeChoices)
+}
+
+// unknownCall reports whether the agent or the leader is too old for a call.
+func unknownCall(err error) bool {
+	code := connect.CodeOf(err)
+	return code == connect.CodeUnimplemented ||
+		code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "runs an older version")
 }

@@ -122,15 +122,17 @@ func addressStatus(
 		}
 		// A holder that hasn't reported since another node took the address may be dead.
 		held := n.Status == spec.NodeReady && r.GetHeld() && !r.heard.Before(lastTaken)
-		if (bar == "" || held) && (!reported || !follows(n.ID)) || held && bar != "" {
+		if (bar == "" || held) && (!reported || !follows(n.ID)) {
 			out.Behind = append(out.Behind, n.Name)
 		}
-		switch {
-		case held:
+		if held {
 			out.Holders = append(out.Holders, n.Name)
 			out.Moving = out.GetMoving() || r.GetMoves() < a.Moves
+		}
+		switch {
 		case bar != "":
 			barred = append(barred, &shoalv1.AddressStatus_Obstacle{Node: n.Name, Why: bar})
+		case held:
 		case r.GetAble() && !r.GetHeld():
 			out.Standbys = append(out.Standbys, n.Name)
 		default:

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/addresscmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/clustercmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/imagecmd"
@@ -57,6 +58,7 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 	net.AddCommand(cnicmd.New(c))
 	root.AddCommand(agentcmd.New(c), labcmd.New(c), snapshotcmd.New(c))
 	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
+	root.AddCommand(addresscmd.New(c))
 	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))
 	root.AddCommand(slices.Concat(
 		clustercmd.Commands(c, agent.OwnAddr), taskcmd.Commands(c), imagecmd.Commands(c),

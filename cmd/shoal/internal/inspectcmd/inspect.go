@@ -12,6 +12,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/addresscmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
@@ -26,8 +27,8 @@ func New(c *cli.Env) *cobra.Command {
 	var kind string
 	cmd := &cobra.Command{Use: "inspect NAME|ID [NAME|ID...]", Short: "Display detailed information on any object", Args: cli.AtLeast(1),
 		Long: `Inspect finds an object by its ID, its name or the beginning of its ID. If several types of
-objects match, the order is task, service, network, node, secret, config; --type selects one.
-Templates can use the fields of the JSON output, or Docker's.`,
+objects match, the order is task, service, network, node, secret, config, address; --type
+selects one. Templates can use the fields of the JSON output, or Docker's.`,
 		Example: "  shoal inspect c1\n  shoal inspect --type network app\n  shoal inspect -f '{{.State.Status}}' c1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -65,7 +66,7 @@ Templates can use the fields of the JSON output, or Docker's.`,
 				case how > client.NoMatch:
 					all = append(all, best)
 				case len(kinds) > 1:
-					return fmt.Errorf("no such object: %s: there is no task, service, network, node, secret or config of that name or ID", ref)
+					return fmt.Errorf("no such object: %s: there is no task, service, network, node, secret, config or address of that name or ID", ref)
 				default:
 					return absent
 				}
@@ -79,8 +80,8 @@ Templates can use the fields of the JSON output, or Docker's.`,
 			})
 		}}
 	output.InspectFlags(c, cmd)
-	cmd.Flags().StringVar(&kind, "type", "", "only inspect objects of this type: task, service, network, node, secret or config")
-	_ = cmd.RegisterFlagCompletionFunc("type", cobra.FixedCompletions([]string{"task", "service", "network", "node", "secret", "config"}, cobra.ShellCompDirectiveNoFileComp))
+	cmd.Flags().StringVar(&kind, "type", "", "only inspect objects of this type: task, service, network, node, secret, config or address")
+	_ = cmd.RegisterFlagCompletionFunc("type", cobra.FixedCompletions([]string{"task", "service", "network", "node", "secret", "config", "address"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -93,7 +94,7 @@ type found struct {
 
 // finders look for a thing of a kind, in the order in which inspect asks.
 func finders(c *cli.Env) (kinds []string, find map[string]func(ctx context.Context, cmd *cobra.Command, ref string) (found, error)) {
-	kinds = []string{"task", "service", "network", "node", "secret", "config"}
+	kinds = []string{"task", "service", "network", "node", "secret", "config", "address"}
 	blob := func(k spec.BlobKind) func(context.Context, *cobra.Command, string) (found, error) {
 		return func(_ context.Context, cmd *cobra.Command, ref string) (found, error) {
 			bs, err := secretcmd.Find(c, cmd, k, ref)
@@ -154,6 +155,14 @@ func finders(c *cli.Env) (kinds []string, find map[string]func(ctx context.Conte
 			}
 			j, err := view.ToNodeJSON(nodes[0])
 			return found{nodes[0].Id, nodes[0].Name, j, func() (docker.Object, error) { return docker.NodeView(nodes[0]) }}, err
+		},
+		"address": func(ctx context.Context, _ *cobra.Command, ref string) (found, error) {
+			as, err := c.API().Addresses(ctx, ref)
+			if err != nil {
+				return found{}, err
+			}
+			j, err := addresscmd.ToJSON(as[0])
+			return found{id: j.ID, name: j.Name, json: j}, err
 		},
 		"secret": blob(spec.KindSecret),
 		"config": blob(spec.KindConfig),

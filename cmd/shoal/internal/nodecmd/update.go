@@ -62,11 +62,16 @@ replica has to stay because no other node has room.`,
 					return err
 				}
 			}
+			if availability == spec.AvailabilityDrain && !detach {
+				if err := awaitAddresses(cmd.Context(), c, resp.Msg.GetNode().GetName()); err != nil {
+					return err
+				}
+			}
 			fmt.Fprintln(c.Out, resp.Msg.Node.Name)
 			return nil
 		}}
 	f := cmd.Flags()
-	f.BoolVarP(&detach, "detach", "d", false, "don't wait for the volumes that a drain moves")
+	f.BoolVarP(&detach, "detach", "d", false, "don't wait for the volumes and addresses that a drain moves")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	f.StringVar(&name, "name", "", "rename the node in the cluster")
 	f.StringVar(&role, "role", "", "role of the node: manager or worker")

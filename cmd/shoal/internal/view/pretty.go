@@ -143,12 +143,16 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.line(0, "Virtual IP", fmt.Sprintf("%s on %s", strings.Trim(fmt.Sprint(a.Addrs), "[]"), nets.Of(a.Network)))
 	}
 	p.line(0, "Endpoint Mode", v.Spec.EndpointMode)
+	p.line(0, "Egress", v.Spec.Egress)
 	prettyBalance(p, v.Spec.Balance)
 	if len(v.Ports) > 0 {
 		p.head("Ports")
 	}
 	for _, port := range v.Ports {
 		fmt.Fprintf(w, " PublishedPort = %d\n  Protocol = %s\n  TargetPort = %d\n  PublishMode = %s\n", port.Published, port.Protocol, port.Target, port.Mode)
+		if port.Floating != "" {
+			fmt.Fprintf(w, "  Address = %s\n", port.Floating)
+		}
 	}
 	return nil
 }

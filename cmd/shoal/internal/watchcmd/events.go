@@ -26,6 +26,7 @@ var eventFilters = map[string]func(*shoalv1.Event) string{
 	"event":   func(e *shoalv1.Event) string { return e.Action },
 	"name":    func(e *shoalv1.Event) string { return e.Name },
 	"id":      func(e *shoalv1.Event) string { return e.Id },
+	"address": func(e *shoalv1.Event) string { return nameOf(e, "address") },
 	"network": func(e *shoalv1.Event) string { return nameOf(e, "network") },
 	"service": func(e *shoalv1.Event) string { return nameOf(e, "service") },
 	"task":    func(e *shoalv1.Event) string { return nameOf(e, "task") },
@@ -33,7 +34,7 @@ var eventFilters = map[string]func(*shoalv1.Event) string{
 }
 
 // eventTypes are the values of events' --filter type=.
-var eventTypes = []string{"network", "service", "task", "node", "volume", "cluster"}
+var eventTypes = []string{"network", "service", "task", "node", "volume", "address", "cluster"}
 
 // nameOf is the name of what of a kind an event is about.
 func nameOf(e *shoalv1.Event, kind string) string {
