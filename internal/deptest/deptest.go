@@ -54,6 +54,10 @@ var Rules = []Rule{
 	{From: "./agent/...", To: "./ingress/nft", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./fastpath/tc", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./requests/kernel", Why: "only cmd/shoal picks implementations"},
+	{From: "./agent/...", To: "./internal/proxy/...", Allow: []string{"./internal/proxy/wire", "./internal/proxy/slots"},
+		Why: "only cmd/shoal picks implementations"},
+	{From: "./internal/proxy/server", To: "./...", Allow: []string{"./internal/proxy/wire", "./internal/sleep", "./spec"},
+		Why: "the proxy faces the Internet, and knows only what its agent sends"},
 	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},
 
 	// The agent's parts: package agent introduces them to each other.
@@ -76,7 +80,7 @@ var Rules = []Rule{
 	{From: "...", To: "github.com/hashicorp/memberlist", Except: []string{"./gossip/..."}, Why: "gossip hides memberlist"},
 	{From: "...", To: "github.com/miekg/dns", Except: []string{"./dns/...", "./internal/tools/bench"}, Why: "dns hides miekg/dns"},
 	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
-	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui"}, Why: "one listener and one dialer between nodes, and one listener for browsers"},
+	{From: "...", To: "crypto/tls", Except: []string{"./internal/proxy/server", "./peer", "./ui"}, Why: "one listener and one dialer between nodes, and one listener for browsers"},
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
 	{From: "...", To: "github.com/containernetworking/cni/pkg/skel", Except: []string{"./cni"}, Why: "package cni is the plugin"},
 	{From: "...", To: "github.com/moby/moby/client", Except: []string{"./docker/engine"}, Why: "docker/engine is all that asks a Docker Engine"},
@@ -94,7 +98,7 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel"}
+var kernel = []string{"./internal/proxy/slots/nft", "./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel"}
 
 // agentShared are the packages below agent/internal that every part may import.
 var agentShared = []string{

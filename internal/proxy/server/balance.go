@@ -1,0 +1,165 @@
+package server
+
+import (
+	"hash/fnv"
+	"math"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	maxFailures = 5      // in a row, before a replica is left out
+	maxClients  = 100000 // that a service with affinity remembers
+)
+
+// visit is a client's last request to a service with affinity.
+type visit struct {
+	member *member
+	at     time.Time
+}
+
+// choice is the replica for one attempt.
+type choice struct {
+	*member
+	addr netip.AddrPort
+	last bool // no other replica is left to try
+}
+
+// The rank of a replica is the sum of its drawbacks. A request goes to a replica with the lowest rank, so a drawback
+// that all replicas have doesn't count.
+const (
+	rankSpare        = 1 << iota // it has no weight
+	rankOut                      // it keeps failing
+	rankOtherVersion             // it would spoil the canary's share
+	rankUnusable
+)
+
+// pick selects a replica that wasn't tried yet, and counts the request as active there. The member is nil if there is
+// no such replica.
+func (s *service) pick(client netip.Addr, port uint16, tried []*member, now time.Time) choice {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	canary := s.forCanary(client, tried)
+	var room [16]*member
+	best, lowest, usable := room[:0], rankUnusable-1, 0
+	for _, m := range s.members {
+		if m.Draining || slices.Contains(tried, m) || !m.Addrs[port].IsValid() {
+			continue
+		}
+		usable++
+		if rank := m.rank(canary, now); rank < lowest {
+			best, lowest = append(best[:0], m), rank
+		} else if rank == lowest {
+			best = append(best, m)
+		}
+	}
+	if usable == 0 {
+		return choice{}
+	}
+	m := s.remembered(client, best, now)
+	if m == nil {
+		m = s.choose(client, best)
+	}
+	if s.clients != nil {
+		s.clients.Add(client, visit{m, now})
+	}
+	m.active.Add(1)
+	return choice{m, m.Addrs[port], usable == 1}
+}
+
+func (m *member) rank(canary bool, now time.Time) (rank int) {
+	if m.Weight <= 0 {
+		rank += rankSpare
+	}
+	if now.Before(m.outUntil) {
+		rank += rankOut
+	}
+	if m.Canary != canary {
+		rank += rankOtherVersion
+	}
+	return rank
+}
+
+// forCanary reports whether a request belongs to the canary's share.
+func (s *service) forCanary(client netip.Addr, tried []*member) bool {
+	switch {
+	case s.canary == 0:
+		return false
+	case len(tried) > 0:
+		return tried[0].Canary
+	case s.mode == spec.BalanceHash || s.affinity > 0: // a client stays with one version
+		return fraction(client, s.id)*100 < float64(s.canary)
+	}
+	if s.owed += s.canary; s.owed < 100 {
+		return false
+	}
+	s.owed -= 100
+	return true
+}
+
+// remembered returns the replica that a client has affinity to, if that is a candidate.
+func (s *service) remembered(client netip.Addr, candidates []*member, now time.Time) *member {
+	if s.clients == nil {
+		return nil
+	}
+	if v, ok := s.clients.Peek(client); ok && now.Sub(v.at) < s.affinity && slices.Contains(candidates, v.member) {
+		return v.member
+	}
+	return nil
+}
+
+// choose selects one of the candidates by the service's mode and their weights.
+func (s *service) choose(client netip.Addr, candidates []*member) *member {
+	// In each mode, the candidate with the highest score wins. Round robin breaks ties.
+	var best *member
+	highest, total := math.Inf(-1), 0
+	for _, m := range candidates {
+		weight, score := max(m.Weight, 1), 0.0
+		m.credit += weight
+		total += weight
+		switch s.mode {
+		case spec.BalanceRandom:
+			score = -rand.ExpFloat64() / float64(weight)
+		case spec.BalanceHash: // rendezvous hashing: the same on all nodes
+			score = math.Log(fraction(client, m.Task)) / float64(weight)
+		case spec.BalanceLeastConn:
+			score = -float64(m.active.Load()) / float64(weight)
+		}
+		if best == nil || score > highest || score == highest && m.credit > best.credit {
+			best, highest = m, score
+		}
+	}
+	best.credit -= total
+	if s.mode != "" && s.mode != spec.BalanceTurn {
+		// These modes pass over a replica for long, which must not earn it a series of requests.
+		for _, m := range candidates {
+			m.credit = min(max(m.credit, -total), total)
+		}
+	}
+	return best
+}
+
+// fraction hashes a client and a name to a number above 0 and below 1.
+func fraction(client netip.Addr, name string) float64 {
+	h, addr := fnv.New64a(), client.As16()
+	h.Write(addr[:])
+	h.Write([]byte(name))
+	// FNV mixes the last bytes poorly, so its result only seeds a generator.
+	return (float64(rand.NewPCG(h.Sum64(), h.Sum64()).Uint64()>>12) + 0.5) / (1 << 52)
+}
+
+// judge notes how many failures a request counts for; 0: it succeeded. A replica that keeps failing is left out for
+// some time. After that, its next failure leaves it out again.
+func (s *service) judge(m *member, failures int, out time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if failures == 0 {
+		m.failures, m.outUntil = 0, time.Time{}
+	} else if m.failures = min(m.failures+failures, maxFailures); m.failures == maxFailures {
+		m.outUntil = time.Now().Add(out)
+	}
+}

@@ -1,0 +1,102 @@
+package server
+
+import (
+	"net/http"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+)
+
+// hopByHop reports whether a header concerns only one connection (RFC 9110, section 7.6.1). connection has the
+// values of the message's header Connection.
+func hopByHop(name string, connection []string) bool {
+	switch name {
+	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Proxy-Authorization", "Te", "Trailer",
+		"Transfer-Encoding", "Upgrade":
+		return true
+	}
+	return len(connection) > 0 && httpguts.HeaderValuesContainsToken(connection, name)
+}
+
+// reserved reports whether servers trust a header to come from their proxy. CGI and PHP read all punctuation in a
+// name as the same character, so X_Real_IP counts as X-Real-IP.
+func reserved(name string) bool {
+	if name == "" || !strings.ContainsRune("XxFfTtPpCc", rune(name[0])) {
+		return false
+	}
+	var room [len("x-cluster-client-ip") + 1]byte // longer than each name below
+	plain := room[:min(len(name), len(room))]
+	for i := range plain {
+		switch c := name[i]; {
+		case 'A' <= c && c <= 'Z':
+			plain[i] = c - 'A' + 'a'
+		case 'a' <= c && c <= 'z' || '0' <= c && c <= '9':
+			plain[i] = c
+		default:
+			plain[i] = '-'
+		}
+	}
+	switch string(plain) {
+	case "forwarded", "forwarded-for", "x-real-ip", "x-client-ip", "client-ip", "true-client-ip", "x-cluster-client-ip",
+		"proxy": // CGI makes it the variable HTTP_PROXY
+		return true
+	}
+	return strings.HasPrefix(string(plain), "x-forwarded")
+}
+
+// eachHeader calls add with the headers for the replica, except Host and those that frame the body.
+func (x *exchange) eachHeader(add func(name, value string)) {
+	h := x.r.Header
+	connection := h["Connection"]
+	for name, values := range h {
+		// The proxy answers Expect itself, when it reads the body.
+		if name == "Host" || name == "Content-Length" || name == "Expect" || hopByHop(name, connection) ||
+			reserved(name) {
+			continue
+		}
+		for _, v := range values {
+			add(name, v)
+		}
+	}
+	if httpguts.HeaderValuesContainsToken(h["Te"], "trailers") {
+		add("Te", "trailers")
+	}
+	proto, port := "http", "80"
+	if x.r.TLS != nil {
+		proto, port = "https", "443"
+	}
+	client := x.client.String()
+	add("X-Forwarded-For", client)
+	add("X-Forwarded-Host", x.r.Host)
+	add("X-Forwarded-Port", port)
+	add("X-Forwarded-Proto", proto)
+	add("X-Real-Ip", client)
+	if x.client.Is6() {
+		client = `"[` + client + `]"` // RFC 7239, section 6
+	}
+	add("Forwarded", "for="+client+`;host="`+x.r.Host+`";proto=`+proto)
+}
+
+// upgradeOf returns the protocol that a request asks to switch to, or "". It ignores a switch to HTTP/2, which would
+// carry further requests past the routes and their headers.
+func upgradeOf(r *http.Request) string {
+	to := r.Header["Upgrade"]
+	if len(to) != 1 || r.ProtoMajor != 1 || r.ProtoMinor == 0 || r.ContentLength != 0 ||
+		!httpguts.HeaderValuesContainsToken(r.Header["Connection"], "upgrade") {
+		return ""
+	}
+	if lower := strings.ToLower(to[0]); strings.Contains(lower, "h2") || strings.Contains(lower, "http/") {
+		return ""
+	}
+	return to[0]
+}
+
+// copyHeaders copies the headers of a response that are meant for the client.
+func copyHeaders(to, from http.Header) {
+	connection := from["Connection"]
+	for name, values := range from {
+		if !hopByHop(name, connection) {
+			to[name] = values
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package server
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httputil"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// maxInterim is how many responses with a status of 1xx a replica can send before its final one.
+const maxInterim = 16
+
+// staleError is the error of a kept connection that the replica closed before it responded.
+type staleError struct{ error }
+
+func (e staleError) Unwrap() error { return e.error }
+
+// sendHTTP1 sends the request to a replica, and passes its response on.
+func (x *exchange) sendHTTP1(to choice) error {
+	x.upgrade = upgradeOf(x.r)
+	age := freshTime
+	if x.safe() {
+		age = idleTime
+	}
+	if c := to.take(to.addr, time.Now().Add(-age)); c != nil {
+		err := x.roundTrip(c, to)
+		if err == nil {
+			return nil
+		}
+		// That says nothing about the replica, which gets the request on a new connection.
+		if _, stale := errors.AsType[staleError](err); !stale || x.clientFailed() || !x.mayRepeat(err) {
+			return err
+		}
+	}
+	patience := x.cfg.Limits.Reach
+	if to.last {
+		patience = x.cfg.Limits.LastReach
+	}
+	c, err := to.dial(x.r.Context(), to.addr, patience)
+	if err != nil {
+		return err
+	}
+	c.in = bufio.NewReader(c)
+	return x.roundTrip(c, to)
+}
+
+// roundTrip sends the request on a connection and passes the response on. Then it keeps or closes the connection.
+func (x *exchange) roundTrip(c *conn, to choice) error {
+	reusable := false
+	stop := context.AfterFunc(x.r.Context(), c.abort)
+	defer func() {
+		if stop() && reusable {
+			to.put(c)
+		} else {
+			c.Close()
+		}
+	}()
+	before := c.written
+	if err := x.writeHead(c); err != nil {
+		if c.written == before {
+			return staleError{unsentError{err}}
+		}
+		return err
+	}
+	if x.body != nil && x.held == nil {
+		finish := x.upload(c)
+		defer func() { reusable = finish() && reusable }()
+	}
+	if err := x.awaitResponse(c, before, to.last); err != nil {
+		return err
+	}
+	resp, err := x.readResponse(c)
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		return x.tunnel(c, resp)
+	}
+	if resp.ContentLength < 0 {
+		defer x.follow(to.replica, c.abort)()
+	}
+	err = x.relay(resp, c.in.Buffered() > 0)
+	reusable = err == nil && !resp.Close
+	return err
+}
+
+// follow notes that the exchange may last long, until the returned function is called. end ends it early.
+func (x *exchange) follow(r *replica, end func()) (ended func()) {
+	return x.route.svc.follow(r, &stream{x.policyAddr(), x.route.Port, end})
+}
+
+// writeHead sends the request's line and headers, and a body that is held.
+func (x *exchange) writeHead(c *conn) error {
+	buf := buffers.Get().(*buffer)
+	defer buffers.Put(buf)
+	b := buf[:0]
+	line := func(words ...string) {
+		for _, w := range words {
+			b = append(b, w...)
+		}
+		b = append(b, "\r\n"...)
+	}
+	add := func(name, value string) { line(name, ": ", value) }
+	r := x.r
+	line(r.Method, " ", x.target, " HTTP/1.1")
+	add("Host", r.Host)
+	x.eachHeader(add)
+	switch {
+	case x.upgrade != "":
+		add("Connection", "Upgrade")
+		add("Upgrade", x.upgrade)
+	case r.ContentLength < 0:
+		add("Transfer-Encoding", "chunked")
+		if len(r.Trailer) > 0 {
+			add("Trailer", strings.Join(slices.Sorted(maps.Keys(r.Trailer)), ", "))
+		}
+	case r.ContentLength > 0 || r.Header["Content-Length"] != nil || r.Method == http.MethodPost ||
+		r.Method == http.MethodPut || r.Method == http.MethodPatch:
+		add("Content-Length", strconv.FormatInt(r.ContentLength, 10))
+	}
+	line()
+	_, err := c.Write(append(b, x.held...))
+	return err
+}
+
+// upload sends the request's body while the response is read. finish ends that, and reports whether all was sent.
+func (x *exchange) upload(c *conn) (finish func() bool) {
+	x.body.mu.Lock()
+	x.body.started = true // from now on the request can't go elsewhere
+	x.body.mu.Unlock()
+	done := make(chan error, 1)
+	go func() {
+		err := x.writeBody(c)
+		if x.body.failure() != nil {
+			c.Close() // the replica would wait for the rest
+		}
+		done <- err
+	}()
+	return func() bool {
+		x.body.stop()
+		_ = c.SetWriteDeadline(longAgo)
+		err := <-done
+		if x.body.unfinished() {
+			// net/http reads on for a while, so that the client gets the response before a reset.
+			x.body.setDeadline(time.Now().Add(time.Second))
+		}
+		return err == nil && c.SetWriteDeadline(time.Time{}) == nil
+	}
+}
+
+// writeBody copies the request's body to the replica.
+func (x *exchange) writeBody(c *conn) error {
+	buf := buffers.Get().(*buffer)
+	defer buffers.Put(buf)
+	if x.r.ContentLength > 0 {
+		_, err := io.CopyBuffer(c, x.body, buf[:])
+		return err
+	}
+	out := bufio.NewWriter(c)
+	chunks := httputil.NewChunkedWriter(out)
+	for {
+		n, err := x.body.Read(buf[:])
+		_, _ = chunks.Write(buf[:n]) // Flush returns the error
+		if err == io.EOF {
+			break
+		}
+		if err := errors.Join(err, out.Flush()); err != nil {
+			return err
+		}
+	}
+	// Some servers merge trailers into the headers.
+	maps.DeleteFunc(x.r.Trailer, func(name string, _ []string) bool { return reserved(name) })
+	err := errors.Join(chunks.Close(), x.r.Trailer.Write(out))
+	_, _ = out.WriteString("\r\n")
+	return errors.Join(err, out.Flush())
+}
+
+// awaitResponse waits for the response's first byte. The request began after before bytes of the connection.
+func (x *exchange) awaitResponse(c *conn, before uint64, last bool) error {
+	patience := x.cfg.Limits.LastReach
+	if x.safe() && !last {
+		patience = x.cfg.Limits.Reach
+	}
+	// Deadlines fail only on a closed connection, and then Peek does.
+	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_, err := c.in.Peek(1)
+	_ = c.SetReadDeadline(time.Time{})
+	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
+		if c.unacknowledged(before) {
+			_ = c.tcp.SetLinger(0) // or the kernel would deliver the request later
+			return errSilent
+		}
+		_, err = c.in.Peek(1) // the program is slow, which is its own affair
+	}
+	switch {
+	case err == nil || err == errLost:
+		return err
+	case err == io.EOF && c.unacknowledged(before):
+		// A FIN acknowledges all that its sender has received. So the replica closed the connection first.
+		return staleError{unsentError{err}}
+	}
+	return staleError{err}
+}
+
+// readResponse reads the status and headers of the final response, and passes interim responses on.
+func (x *exchange) readResponse(c *conn) (*http.Response, error) {
+	c.room = maxHeaderBytes
+	defer func() { c.room = -1 }()
+	for range maxInterim {
+		resp, err := http.ReadResponse(c.in, x.r)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("invalid response: %w", err)
+		case resp.StatusCode < http.StatusContinue:
+			return nil, fmt.Errorf("invalid status %d", resp.StatusCode)
+		case resp.StatusCode >= http.StatusOK || resp.StatusCode == http.StatusSwitchingProtocols:
+			return resp, nil
+		case resp.StatusCode != http.StatusContinue && x.r.ProtoAtLeast(1, 1) && !x.body.unfinished():
+			copyHeaders(x.w.Header(), resp.Header)
+			x.w.WriteHeader(resp.StatusCode)
+			clear(x.w.Header())
+		}
+	}
+	return nil, errors.New("too many interim responses")
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+)
+
+// tunnel connects the client with a replica that has switched protocols, as for a WebSocket. It returns when the
+// replica has closed the connection, or either side has failed.
+func (x *exchange) tunnel(c *conn, resp *http.Response) error {
+	if x.upgrade == "" {
+		return errors.New("the replica switched protocols, but the client didn't ask for that")
+	}
+	client, buffered, err := x.control.Hijack()
+	if err != nil {
+		return fmt.Errorf("%w: %w", errClient, err)
+	}
+	defer x.open.Add(-1)
+	end := func() {
+		_ = client.SetDeadline(longAgo)
+		c.Close()
+	}
+	defer x.follow(c.replica, end)()
+	x.status, x.latency = resp.StatusCode, time.Since(x.begun)
+
+	out := stallLimited{client, x.cfg.Limits.Stall}
+	buffered.Writer.Reset(out)
+	// Flush returns the errors of these writes.
+	_, _ = buffered.WriteString("HTTP/1.1 101 Switching Protocols\r\n")
+	_ = resp.Header.Write(buffered)
+	_, _ = buffered.WriteString("\r\n")
+	if err := buffered.Flush(); err != nil {
+		client.Close()
+		return fmt.Errorf("%w: %w", errClient, err)
+	}
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		// Both readers copy through their own small buffers, so an idle tunnel needs little memory.
+		if _, err := buffered.WriteTo(struct{ io.Writer }{c}); err != nil {
+			c.Close()
+			return
+		}
+		// The replica can still answer a client that has finished sending.
+		_ = c.tcp.CloseWrite()
+		_ = c.SetReadDeadline(time.Now().Add(x.cfg.Limits.Stall))
+	}()
+	x.sent, _ = c.in.WriteTo(out) // how a tunnel ends says nothing about the replica
+	client.Close()
+	c.Close()
+	<-done
+	return nil
+}
+
+// stallLimited writes to a client that has a limited time to accept each part.
+type stallLimited struct {
+	conn  net.Conn
+	limit time.Duration
+}
+
+func (w stallLimited) Write(p []byte) (int, error) {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(w.limit)); err != nil {
+		return 0, err
+	}
+	return w.conn.Write(p)
+}

@@ -1,0 +1,128 @@
+// Package wire has the messages between an agent and its proxy processes, and the connection that carries them.
+//
+// During an upgrade an agent talks to a proxy of another version. So fields are only added, and both sides ignore
+// those that they don't know.
+package wire
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Request is a call of the agent. It has one field at most, and gets one Reply.
+type Request struct {
+	// Attach asks for the proxy's State and its listening sockets. The request has a socket for Challenges.
+	Attach bool    `json:"attach,omitempty"`
+	Update *Update `json:"update,omitempty"`
+	// Listen has the port of the listening socket that comes with the request.
+	Listen uint16  `json:"listen,omitempty"`
+	Retire *Retire `json:"retire,omitempty"`
+}
+
+// Retire makes a proxy close its listening sockets, and exit after its last connection.
+type Retire struct {
+	// Linger is how long clients can keep using their connections before they are asked to close them.
+	Linger time.Duration `json:"linger,omitempty"`
+}
+
+// Reply is the proxy's answer to a Request.
+type Reply struct {
+	Err    string   `json:"err,omitempty"`
+	State  *State   `json:"state,omitempty"`
+	Counts Counts   `json:"counts,omitzero"` // since the last Reply
+	Log    []string `json:"log,omitempty"`   // warnings since the last Reply
+}
+
+// State describes a proxy process to an agent that adopts it.
+type State struct {
+	Binary  string   `json:"binary"` // identifies the file that it was started from
+	Retired bool     `json:"retired,omitempty"`
+	Ports   []uint16 `json:"ports,omitempty"` // of the sockets that come with the reply
+}
+
+// Update changes what a proxy serves. A nil value in a map removes its key.
+type Update struct {
+	// AllRoutes says that Services and Routes are complete: what they lack is removed. AllCertificates says the same
+	// of Certificates.
+	AllRoutes       bool                    `json:"all_routes,omitempty"`
+	AllCertificates bool                    `json:"all_certificates,omitempty"`
+	Services        map[string]*Service     `json:"services,omitempty"`     // by ID
+	Routes          map[string]*Route       `json:"routes,omitempty"`       // by host and path
+	Certificates    map[string]*Certificate `json:"certificates,omitempty"` // by host, which may begin with "*."
+	Settings        Settings                `json:"settings"`
+}
+
+// Settings are the same for all routes.
+type Settings struct {
+	AccessLog bool `json:"access_log,omitempty"`
+	// Node is the node's address. It stands for clients on the node, and for those in Tasks.
+	Node  netip.Addr     `json:"node,omitzero"`
+	Tasks []netip.Prefix `json:"tasks,omitempty"` // source addresses of the node's tasks
+}
+
+// Certificate is a certificate chain with its key, both in PEM.
+type Certificate struct {
+	Chain []byte `json:"chain"`
+	Key   []byte `json:"key"`
+}
+
+// Service is a service with routes.
+type Service struct {
+	Name     string    `json:"name"`
+	Replicas []Replica `json:"replicas,omitempty"`
+	// Mode and Affinity are those of spec.Balance.
+	Mode     string        `json:"mode,omitempty"`
+	Affinity time.Duration `json:"affinity,omitempty"`
+	Canary   int           `json:"canary,omitempty"` // percent of the requests
+	// Restricted limits the service's routes to Clients.
+	Restricted bool      `json:"restricted,omitempty"`
+	Clients    []Clients `json:"clients,omitempty"`
+}
+
+// Clients are addresses that may use the routes to a port.
+type Clients struct {
+	Prefix netip.Prefix `json:"prefix"`
+	Port   uint16       `json:"port,omitempty"` // 0: any
+}
+
+// Route leads requests for a host and a path to a port of the replicas.
+type Route struct {
+	Host    string `json:"host"`
+	Path    string `json:"path,omitempty"` // decoded
+	HTTP    bool   `json:"http,omitempty"` // it is served without TLS
+	Service string `json:"service"`        // ID
+	Port    uint16 `json:"port"`
+}
+
+// Name returns the name that the route is counted under.
+func (r Route) Name() string {
+	if r.HTTP {
+		return "http://" + r.Host + r.Path
+	}
+	return r.Host + r.Path
+}
+
+// Replica is a task of a service. The proxy ends its requests to a replica that is no longer listed.
+type Replica struct {
+	Task string `json:"task"` // ID
+	// Addrs has the address that the proxy connects to, for each port of the routes.
+	Addrs map[uint16]netip.AddrPort `json:"addrs,omitempty"`
+	// Weight is the replica's share of the requests. With 0, it gets requests only if the others fail.
+	Weight   int  `json:"weight,omitempty"`
+	Draining bool `json:"draining,omitempty"` // it finishes its requests, and gets no new ones
+	Canary   bool `json:"canary,omitempty"`
+}
+
+// Challenge is the proxy's question for the answer to an ACME HTTP-01 challenge. The agent sends it back with Answer.
+type Challenge struct {
+	ID     uint64 `json:"id"`
+	Host   string `json:"host,omitempty"`
+	Token  string `json:"token,omitempty"`
+	Answer string `json:"answer,omitempty"` // empty: the cluster has no such challenge
+}
+
+// Limits of challenges, which anybody can ask for.
+const (
+	MaxChallenges = 64              // that wait for their answer
+	ChallengeTime = 5 * time.Second // for an answer
+)
