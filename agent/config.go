@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
+	"github.com/shoalnet/shoal/agent/internal/proxy"
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/gossip"
@@ -122,6 +123,7 @@ type Config struct {
 	FastPathReason string
 	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy         policy.Dataplane         // nil: everything is allowed
+	Proxy          ProxyMachine             // zero: the node serves no routes
 	// VIPReason says why VIP was chosen.
 	VIPReason string
 	// OpenProber opens a socket in the named namespace, by which other nodes are
@@ -261,6 +263,9 @@ func OwnAddr(a netip.Addr) bool { return identity.OwnAddr(a) }
 
 // Prober asks other nodes for echoes over the data path, and does not wait for them.
 type Prober = paths.Prober
+
+// ProxyMachine starts the proxy of routes, and opens its way to replicas.
+type ProxyMachine = proxy.Machine
 
 // NodeHeader is peer's.
 const NodeHeader = peer.NodeHeader

@@ -43,6 +43,7 @@ func (m *member) checks() []doctor.Check {
 		m.paths.CheckMTU,
 		checks.Resolvers(m.dns.FailedResolvers),
 		m.claims.Check,
+		m.proxy.Check,
 		m.kernel.CheckPlanes,
 		m.kernel.CheckDrops,
 		m.kernel.CheckConflicts,

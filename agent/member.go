@@ -26,6 +26,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
+	"github.com/shoalnet/shoal/agent/internal/proxy"
 	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
@@ -82,6 +83,7 @@ type member struct {
 	g          *gossip.Gossip
 	data       *dataplane.Dataplane
 	dns        *dns.Server
+	proxy      *proxy.Proxy
 	kernel     *kernel.Reader
 	claims     *claims.Verifier
 	paths      *paths.Watcher

@@ -17,6 +17,7 @@ func (m *member) collectors() []metrics.Collector {
 		metrics.From(m.dns.Collector().Collect),
 		m.manager.Collect,
 		m.traffic.Collect,
+		m.proxy.Collect,
 		m.kernel.Collect,
 		m.kernel.DropsCollector(m.ctx),
 		metrics.Peer(m.peer.Stats),

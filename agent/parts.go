@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
+	"github.com/shoalnet/shoal/agent/internal/proxy"
 	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
@@ -83,9 +84,14 @@ func (m *member) buildControl(addr netip.AddrPort) {
 
 // buildNetwork creates the data plane, the name server, and the parts that watch them.
 func (m *member) buildNetwork(id identity.Identity) {
+	m.proxy = proxy.New(proxy.Config{
+		Machine: m.cfg.Proxy, Changed: m.reports.Wake, Log: m.log,
+		Certificates: func() []spec.Certificate { return nil },
+		Answer:       func(context.Context, string, string) (string, bool) { return "", false },
+	})
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
-		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy,
+		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane,
 		Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
 		OnPass: func(plane string, p reconcile.Pass) {
 			m.metrics.Passed(plane, p)
@@ -178,7 +184,8 @@ func (m *member) buildAPI() {
 		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
 		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
-		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
-		Locate: m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
+		RouteStats: m.proxy.RouteStats,
+		Doctor:     func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
+		Locate:     m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
 	})
 }

@@ -23,8 +23,10 @@ func (m *member) reported() report.Node {
 		Instance: m.cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: m.cfg.Requests,
 	}
 	return report.Node{
-		Tasks:  m.tasks,
-		Failed: func() []reconcile.ObjectStatus { return slices.Concat(m.data.VIP.Failed(), m.data.Ingress.Failed()) },
+		Tasks: m.tasks,
+		Failed: func() []reconcile.ObjectStatus {
+			return slices.Concat(m.proxy.Failed(), m.data.VIP.Failed(), m.data.Ingress.Failed())
+		},
 		Parts: []func(*shoalv1.ReportRequest){
 			m.images.Report,
 			m.plugins.Report,

@@ -132,7 +132,8 @@ func compose(in inputs) *spec.View {
 		}
 		for i := range in.assigned.Services {
 			s := &in.assigned.Services[i]
-			if slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) || s.Spec.Egress != "" {
+			if slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) || s.Spec.Egress != "" ||
+				len(s.Spec.Routes) > 0 {
 				// A bridge network exists on one node only.
 				// An encrypted one exists only on nodes with WireGuard.
 				if n, ok := in.assigned.Network(s.Ingress); ok && (n.Node == "" || n.Node == in.self) && (!n.Encrypted || in.underlay.EncryptionPort != 0) {

@@ -58,6 +58,8 @@ type Config struct {
 	FastPath fastpath.Dataplane       // nil: every packet meets the rules
 	Sockets  fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy   policy.Dataplane         // nil: everything is allowed
+	// Proxy makes the loop of the proxy's plane. If it is nil or returns nil, the node serves no routes.
+	Proxy func(reconcile.Options) ProxyLoop
 	// Watch reports changes in the kernel until ctx ends; nil: the planes poll only.
 	Watch   func(ctx context.Context, changed func([]overlay.Change))
 	Poll    time.Duration // between passes that nothing asked for; 0: reconcile.DefaultPeriod
@@ -170,6 +172,11 @@ func New(cfg Config) *Dataplane {
 	if cfg.Policy != nil {
 		d.planes = append(d.planes, d.Policy)
 	}
+	if cfg.Proxy != nil {
+		if loop := cfg.Proxy(options(len(d.planes))); loop != nil {
+			d.planes = append(d.planes, &proxyPlane{ProxyLoop: loop, d: d})
+		}
+	}
 	d.progress = newProgress(len(d.planes))
 	return d
 }
@@ -271,7 +278,7 @@ func (d *Dataplane) readsPolicy(c overlay.Change) bool {
 }
 
 func (d *Dataplane) readsWires(c overlay.Change) bool {
-	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c)
+	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c)
 }
 
 // compose composes a View and passes it to DNS and the planes. It returns the virtual IPs that

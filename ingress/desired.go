@@ -46,6 +46,7 @@ func Desired(v *spec.View) State {
 		}
 	}
 	b.sourcePorts()
+	b.routes()
 	b.egress()
 	b.floating()
 	return s

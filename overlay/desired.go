@@ -421,7 +421,8 @@ func hasOverlay(v *spec.View) bool {
 func published(v *spec.View, network string) bool {
 	return slices.ContainsFunc(v.Services, func(s spec.Service) bool {
 		return s.Ingress == network &&
-			(s.Spec.Egress != "" || slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress }))
+			(s.Spec.Egress != "" || len(s.Spec.Routes) > 0 ||
+				slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress }))
 	})
 }
 

@@ -200,7 +200,7 @@ func (n *Network) lists(on []*spec.Service) {
 	}
 	for _, s := range on {
 		if len(s.Spec.AllowFrom) > 0 || n.Deny {
-			add(To, s.ID, s.Spec.AllowFrom)
+			add(To, s.ID, slices.Concat(s.Spec.AllowFrom, n.proxyRules(s)))
 		}
 		if len(s.Spec.AllowTo) > 0 {
 			add(From, s.ID, s.Spec.AllowTo)

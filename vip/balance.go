@@ -88,7 +88,7 @@ func (c *chooser) weigh(s *spec.Service, all []taker) map[netip.Addr]int {
 //
 // They can if none of them gets more than overload times what it would get if all clients of the
 // network were balanced over all replicas. Clients are the network's tasks of other services, and
-// each living node if the service has published ports.
+// each living node if the service has published ports or routes.
 func (c *chooser) near(s *spec.Service, all []taker, weight func(taker) int) []taker {
 	if len(s.Spec.Balance.Prefer) == 0 {
 		return all
@@ -148,7 +148,8 @@ func (c *chooser) clients(s *spec.Service) map[string]int {
 	for node, n := range c.tasks {
 		out[node] = n - c.of[s.ID][node]
 	}
-	if s.Ingress == c.network && slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress }) {
+	published := slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress })
+	if s.Ingress == c.network && (published || len(s.Spec.Routes) > 0) {
 		for _, p := range c.v.Peers {
 			if p.Liveness == spec.PeerAlive || p.ID == c.v.Self {
 				out[p.ID]++

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
@@ -63,6 +64,7 @@ func (Target) Same(a, b State) bool {
 		// is none but those that wait for Orphans, and of an incomplete want all stay.
 		claims := !a.Complete || len(x.Orphans) > 0 || len(y.Orphans) > 0
 		return x.Is(y) && x.Absent == y.Absent && x.Fault == y.Fault && slices.Equal(x.Locals, y.Locals) &&
+			maps.EqualFunc(x.Routed, y.Routed, slices.Equal) &&
 			slices.Equal(x.Orphans, y.Orphans) && (!claims || slices.Equal(x.Claimed, y.Claimed)) &&
 			slices.EqualFunc(x.Servers, y.Servers, Server.same)
 	})

@@ -35,6 +35,9 @@ type Network struct {
 	Orphans []netip.Addr
 	// Claimed (wanted only) are the addresses, in order, of all endpoints.
 	Claimed []netip.Addr
+	// Routed (wanted only) has the backends of the services whose routes lead to this network, by service ID. They
+	// have IPv4 addresses if the network has any.
+	Routed map[string][]Backend
 
 	// Absent (observed only): the namespace does not exist.
 	Absent bool
@@ -131,7 +134,7 @@ func (n Network) Is(o Network) bool {
 
 // header is n without its servers, which is what operations carry along.
 func (n Network) header() Network {
-	n.Servers, n.Orphans, n.Claimed = nil, nil, nil
+	n.Servers, n.Orphans, n.Claimed, n.Routed = nil, nil, nil, nil
 	return n
 }
 
@@ -280,6 +283,13 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 	taken, choose := map[netip.Addr]bool{}, &chooser{v: v, network: n.ID}
 	for i := range v.Services {
 		s := &v.Services[i]
+		if len(s.Spec.Routes) > 0 && s.Ingress == n.ID {
+			if out.Routed == nil {
+				out.Routed = map[string][]Backend{}
+			}
+			has4 := slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Addr().Is4() })
+			out.Routed[s.ID] = choose.backends(s, wills[s.ID], has4)
+		}
 		if s.Spec.EndpointMode != spec.EndpointModeVIP {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cni"
+	proxy "github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"
 	"github.com/shoalnet/shoal/runtime/process"
@@ -28,6 +29,9 @@ func main() {
 		os.Exit(code)
 	}
 	if handled, code := attached.Dispatch(os.Args); handled {
+		os.Exit(code)
+	}
+	if handled, code := proxy.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)

@@ -140,6 +140,7 @@ var (
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
 	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away, SourcePorts, SourcePortsOut,
+	ProxySource, ProxySlots,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
 // nftables tables. Those of the host begin with the instance's name.
@@ -249,6 +250,9 @@ var Values = []Value{
 	{"device", Host, DevWireGuard + "*", "WireGuard device for encrypted networks, by generation of keys"},
 	{"VNI", Host, fmt.Sprintf("%#x", spec.EncryptedVNI), "and a network's VNI: packets of encrypted networks"},
 	{"address", Host, spec.EncryptedPrefix, "nodes inside of WireGuard"},
+	{"address", Network, ProxyAddr, "source of the proxy's connections to replicas"},
+	{"address", Network, ProxyAddr6, "the same on a network without IPv4"},
+	{"user", Host, ProxyUser, "the proxy, and its sockets"},
 	{"address label", Network, LabelVIP, "virtual IPs on lo"},
 	{"address label", Network, LabelOverlay, "the namespace's own addresses on lo"},
 	{"mark", Network, spec.VIPMarkBase, "and subnet and host part: packets to a virtual IP (IPVS)"},

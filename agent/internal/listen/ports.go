@@ -26,15 +26,15 @@ func CheckUDP(what string, addr netip.AddrPort, flag string) error {
 	if err == nil {
 		return c.Close()
 	}
-	if what == "VXLAN" && portOwner("udp", addr.Port()) == "" {
+	if what == "VXLAN" && PortOwner("udp", addr.Port()) == "" {
 		return nil
 	}
 	return Explain(what, "udp", addr, flag, err)
 }
 
-// portOwner names a program of this machine that holds a port, "" when there
+// PortOwner names a program of this machine that holds a port, "" when there
 // is none or it can't be found (proc(5): /proc/net/tcp, /proc/PID/fd).
-func portOwner(proto string, port uint16) string {
+func PortOwner(proto string, port uint16) string {
 	inodes := map[string]bool{}
 	for _, file := range []string{"/proc/net/" + proto, "/proc/net/" + proto + "6"} {
 		f, err := os.Open(file)
@@ -84,7 +84,7 @@ func (e *NotLocalError) Error() string {
 // Explain returns the error for a port that can't be listened on, with its owner and the flag to change.
 func Explain(what, proto string, addr netip.AddrPort, flag string, err error) error {
 	owner := ""
-	if o := portOwner(proto, addr.Port()); o != "" {
+	if o := PortOwner(proto, addr.Port()); o != "" {
 		owner = " by " + o
 	}
 	if errors.Is(err, errAddrInUse) {

@@ -60,7 +60,7 @@ type Config struct {
 	Probe func(ctx context.Context, node string, encrypted bool) *findings.Finding
 	// Requests returns the counts of connections to a service.
 	Requests func(service string) []*shoalv1.RequestsResponse_Minute
-	// RouteStats returns the proxy's counts for a service, or for all. It is nil on a node without a proxy.
+	// RouteStats returns the proxy's counts for a service, or for all.
 	RouteStats func(service string) *shoalv1.RouteStatsResponse
 	// Doctor runs the checks that need none of the cluster's lists.
 	Doctor func(context.Context) *shoalv1.DoctorResponse

@@ -64,8 +64,5 @@ func (a *Server) Requests(ctx context.Context, req *connect.Request[shoalv1.Requ
 // RouteStats returns the counts of the requests that this node's proxy has answered.
 func (a *Server) RouteStats(_ context.Context, req *connect.Request[shoalv1.RouteStatsRequest]) (
 	*connect.Response[shoalv1.RouteStatsResponse], error) {
-	if a.cfg.RouteStats == nil {
-		return connect.NewResponse(&shoalv1.RouteStatsResponse{}), nil
-	}
 	return connect.NewResponse(a.cfg.RouteStats(req.Msg.Service)), nil
 }

@@ -18,8 +18,11 @@ import (
 	dockerapi "github.com/shoalnet/shoal/docker/api"
 	"github.com/shoalnet/shoal/docker/engine"
 	"github.com/shoalnet/shoal/flows/conntrack"
+	"github.com/shoalnet/shoal/ingress"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
 	"github.com/shoalnet/shoal/internal/nl"
+	proxyprocess "github.com/shoalnet/shoal/internal/proxy/process"
+	slotsnft "github.com/shoalnet/shoal/internal/proxy/slots/nft"
 	"github.com/shoalnet/shoal/internal/walk"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/vxlan"
@@ -70,8 +73,12 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
 	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
+	proxies := proxyprocess.Launcher{RunDir: filepath.Join(runDir, "proxy"), LogDir: filepath.Join(cfg.DataDir, "proxy")}
+	slots := &slotsnft.Kernel{HostTable: ingress.ProxyTableName(cfg.Instance), Notices: notices}
+	cfg.Proxy = agent.ProxyMachine{Launcher: proxies, Kernel: slots}
 	cfg.Cleanup = func() error {
-		return errors.Join(closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+		return errors.Join(proxies.Cleanup(), slots.Cleanup(),
+			closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()

@@ -1,0 +1,181 @@
+// Package proxy keeps a node's proxy in line with the cluster's routes, as one more plane of the data plane. So a
+// replica is stopped, and a command returns, only after each node's proxy has the change.
+//
+// The proxy is a process of its own (internal/proxy/process). This package opens its listening sockets, starts or
+// adopts it, sends it what has changed, and adds up its counts. After an upgrade it starts a new process with the same
+// sockets. The old one keeps getting changes until its last connection has ended.
+package proxy
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/wake"
+	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/proxy/slots"
+	"github.com/shoalnet/shoal/internal/proxy/wire"
+	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Launcher starts and finds proxy processes. See process.Launcher.
+type Launcher interface {
+	Binary() string
+	Sockets() []string
+	Start() (socket string, err error)
+	Output(socket string) string
+	End(socket string) error
+}
+
+// Machine is what the proxy needs of the node. A node with the zero Machine runs no proxy.
+type Machine struct {
+	Launcher Launcher
+	Kernel   slots.Kernel
+	// Listen opens a listening socket on all addresses; nil: the usual one. Tests use other ports.
+	Listen func(port uint16) (fd int, err error)
+}
+
+// Config is what a Proxy needs of its node.
+type Config struct {
+	Machine
+	// Certificates returns the same slice until they change, and nil while they aren't known. Call Wake after a change.
+	Certificates func() []spec.Certificate
+	// Answer returns the answer to an ACME HTTP-01 challenge.
+	Answer  func(ctx context.Context, host, token string) (keyAuthorization string, ok bool)
+	Changed func() // is called when Serving or the faults change
+	Log     *slog.Logger
+}
+
+// Proxy is the agent's part of the node's proxy. Its methods may be called from any goroutine.
+type Proxy struct {
+	cfg     Config
+	loop    *reconcile.Loop[*desired, observed]
+	wanted  atomic.Pointer[desired]
+	serving atomic.Bool
+	stale   chan struct{} // asks for a pass; size 1
+
+	ctx    context.Context // of the goroutines in wg, which serve the processes' challenges
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	// Only the loop uses these.
+	processes []*child
+	current   *child         // the one of them that is to accept connections; nil: none
+	sockets   map[uint16]int // by port. Connections wait in them while a crashed proxy is replaced
+	tables    *slots.State   // nil: not read yet
+	plan      plan
+	certs     certificates
+
+	mu      sync.Mutex
+	counts  wire.Counts
+	labeled map[routeKey]bool    // routes with their own metrics
+	others  wire.RouteCounts     // of all other routes
+	ended   map[string]time.Time // since when tasks with counts are gone
+	exit    exit                 // the last one
+	old     int                  // processes that finish their connections
+}
+
+// New returns a Proxy, which has adopted the processes of the last agent. The data plane runs it.
+func New(cfg Config) *Proxy {
+	if cfg.Listen == nil {
+		cfg.Listen = listenOn
+	}
+	p := &Proxy{cfg: cfg, sockets: map[uint16]int{}, stale: make(chan struct{}, 1)}
+	p.labeled, p.ended = map[routeKey]bool{}, map[string]time.Time{}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	if cfg.Launcher != nil {
+		p.adopt()
+	}
+	return p
+}
+
+// Plane implements dataplane.Config.Proxy.
+func (p *Proxy) Plane(opt reconcile.Options) dataplane.ProxyLoop {
+	if p.cfg.Launcher == nil {
+		return nil
+	}
+	passed := opt.OnPass
+	var failed bool
+	opt.OnPass = func(pass reconcile.Pass) {
+		// Before the pass counts as applied, so that whoever waits for that sees its result.
+		if changed := p.noteState(); !pass.Spared && (changed || failed == pass.Clean()) {
+			failed = !pass.Clean()
+			p.cfg.Changed()
+		}
+		passed(pass)
+	}
+	p.loop = reconcile.New("proxy", target{p}, opt)
+	return plane{p.loop, p}
+}
+
+// plane implements dataplane.ProxyLoop.
+type plane struct {
+	*reconcile.Loop[*desired, observed]
+	p *Proxy
+}
+
+func (l plane) Want(r dataplane.Routing) (set func() uint64) {
+	was := l.p.wanted.Load()
+	want := desire(r, was)
+	if want == was {
+		return l.Keep
+	}
+	return func() uint64 {
+		defer l.p.wanted.Store(want) // whoever finds one can rely on the loop having one, too
+		return l.Set(want)
+	}
+}
+
+// Run runs the loop until ctx ends. The processes continue.
+func (l plane) Run(ctx context.Context) {
+	p := l.p
+	p.wg.Go(func() {
+		for {
+			select {
+			case <-p.ctx.Done():
+				return
+			case <-p.stale:
+				l.Wake()
+			}
+		}
+	})
+	l.Loop.Run(ctx)
+	p.cancel()
+	for _, c := range p.processes {
+		c.close()
+	}
+	p.closeSockets()
+	p.wg.Wait()
+}
+
+func (p *Proxy) closeSockets() {
+	for port, fd := range p.sockets {
+		fdmsg.CloseFDs([]int{fd})
+		delete(p.sockets, port)
+	}
+}
+
+// Wake has the certificates and the processes checked soon.
+func (p *Proxy) Wake() { wake.Up(p.stale) }
+
+// Serving reports whether the node's proxy accepts connections on both of its ports.
+func (p *Proxy) Serving() bool { return p.serving.Load() }
+
+// noteState publishes what other goroutines read of the processes, and reports whether Serving has changed.
+func (p *Proxy) noteState() (changed bool) {
+	serving, old := false, 0
+	for _, c := range p.processes {
+		serving = serving || len(c.ports) == len(ports)
+		if c.retired {
+			old++
+		}
+	}
+	p.mu.Lock()
+	p.old = old
+	p.mu.Unlock()
+	return p.serving.Swap(serving) != serving
+}
