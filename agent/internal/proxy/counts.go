@@ -3,7 +3,6 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +18,7 @@ import (
 const (
 	// maxSeries is how many routes have their own metrics. All others are counted together, as otherRoutes.
 	maxSeries   = 200
-	otherRoutes = "(other)"
+	otherRoutes = "(others)"
 	// keepTasks is how long the counts of a task outlast it, so that those who add them up get its last requests.
 	keepTasks = time.Minute
 )
@@ -36,10 +35,14 @@ var (
 
 // TaskCounts returns the requests and errors of tasks since the agent started, by task ID. They are a second old at
 // most.
-func (p *Proxy) TaskCounts() map[string]wire.TaskCounts {
+func (p *Proxy) TaskCounts() map[string]struct{ Requests, Errors uint64 } {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return maps.Clone(p.counts.Tasks)
+	out := make(map[string]struct{ Requests, Errors uint64 }, len(p.counts.Tasks))
+	for task, n := range p.counts.Tasks {
+		out[task] = struct{ Requests, Errors uint64 }(n)
+	}
+	return out
 }
 
 // forget drops the counts of routes and tasks that are gone.
