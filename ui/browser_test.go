@@ -72,6 +72,8 @@ func (f *fake) grow() {
 	n.Name, n.Build = markup, markup
 	s.Spec.Name, s.Spec.Task.Command = markup, []string{markup, markup}
 	s.UpdateStatus = &shoalv1.UpdateStatus{State: spec.UpdatePaused, Message: markup}
+	s.Spec.Routes = []*shoalv1.Route{{Host: "shop.test", Port: 80}}
+	s.Canary = &shoalv1.Canary{State: spec.CanaryRunning, Percent: 10, Target: 10, Spec: s.GetSpec()}
 	t.Name, t.Status.Message, t.Status.Health = markup, markup, spec.HealthUnhealthy
 }
 

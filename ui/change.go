@@ -13,7 +13,7 @@ import (
 
 // change is what somebody asks for.
 type change struct {
-	Action   string // scale, update, restart, rollback; drain, activate
+	Action   string // scale, update, restart, rollback, promote; drain, activate
 	ID       string
 	Version  uint64 // of the service, as the plan was made for it
 	Replicas *int32

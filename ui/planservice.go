@@ -36,6 +36,8 @@ func (s *Server) planService(ctx context.Context, ch change) (*plan, error) {
 		return p, p.restart(svc)
 	case "rollback":
 		return p, p.rollBack(svc)
+	case "promote":
+		return p, p.promote(svc)
 	case "update":
 		return p, p.update(ctx, s.cfg.Client, svc, ch)
 	}
@@ -74,6 +76,10 @@ func (p *plan) restart(svc *shoalv1.Service) error {
 }
 
 func (p *plan) rollBack(svc *shoalv1.Service) error {
+	if client.ActiveCanary(svc) != nil {
+		p.endCanary(svc)
+		return nil
+	}
 	if svc.PreviousSpec == nil {
 		return bad("service %s has no previous version to go back to", svc.Spec.Name)
 	}

@@ -40,6 +40,8 @@ type serviceRow struct {
 	Ports    []string   `json:"ports,omitempty"`    // published
 	Networks []string   `json:"networks,omitempty"` // IDs
 	Update   *updateRow `json:"update,omitempty"`
+	Canary   *canaryRow `json:"canary,omitempty"`
+	Routed   bool       `json:"routed,omitempty"` // it has routes
 	Problem  *problem   `json:"problem,omitempty"`
 	Guarded  bool       `json:"guarded,omitempty"` // it has rules about who may connect
 	Version  uint64     `json:"version"`
@@ -63,6 +65,7 @@ type taskRow struct {
 	At      int64    `json:"at,omitempty"`
 	Health  string   `json:"health,omitempty"`
 	Paused  bool     `json:"paused,omitempty"`
+	Canary  bool     `json:"canary,omitempty"`
 	Deaf    bool     `json:"deaf,omitempty"`   // it has stopped listening
 	Failed  *failure `json:"failed,omitempty"` // what ran in its place before
 }
@@ -113,6 +116,7 @@ func toService(s *shoalv1.Service) serviceRow {
 	sp := s.GetSpec()
 	r := serviceRow{Name: sp.GetName(), Mode: cmp.Or(sp.GetMode(), spec.ModeReplicated), Want: client.Desired(s), Running: int(s.Running), Stale: int(s.Stale),
 		Image: program(sp.GetTask()), Guarded: len(sp.GetAllowFrom())+len(sp.GetAllowTo()) > 0, Version: s.Version}
+	r.Canary, r.Routed = toCanary(s), len(sp.GetRoutes()) > 0
 	if u := s.UpdateStatus; u != nil {
 		r.Update = &updateRow{u.State, short(u.Message), cmp.Or(u.CompletedAtMs, u.StartedAtMs)}
 	}
@@ -139,6 +143,9 @@ func program(t *shoalv1.TaskSpec) string {
 
 func portText(p *shoalv1.Port) string {
 	out := fmt.Sprintf("%d → %d", p.Published, p.Target)
+	if p.GetFloating() != "" {
+		out = p.GetFloating() + ":" + out
+	}
 	if p.Protocol != spec.TCP {
 		out += "/" + p.Protocol
 	}
@@ -209,6 +216,7 @@ func toTasks(tasks []*shoalv1.Task, nodes client.Names, lacking bool) map[string
 		st := t.GetStatus()
 		r := taskRow{Name: replicaName(t, nodes), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
 			Deaf: deaf(t) || refuses(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
+		r.Canary = t.GetCanary()
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired
 		}

@@ -59,6 +59,8 @@ type Server struct {
 	kernels shared[*kernels]
 	flows   shared[*traffic]
 
+	routeLists shared[*routeList] // by service
+
 	mu   sync.Mutex
 	feed *feed // nil: nobody looks
 }
@@ -93,6 +95,8 @@ func New(cfg Config) *Server {
 	s.mux.HandleFunc("GET /api/services/{id}/logs", s.stream(s.logs))
 	s.mux.HandleFunc("GET /api/services/{id}/backends", s.signed(s.backends))
 	s.mux.HandleFunc("GET /api/services/{id}/requests", s.signed(s.requests))
+	s.mux.HandleFunc("GET /api/addresses", s.signed(s.addresses))
+	s.mux.HandleFunc("GET /api/routes", s.signed(s.routes))
 	s.mux.HandleFunc("GET /api/traffic", s.signed(s.traffic))
 	s.mux.HandleFunc("GET /api/trace", s.signed(s.trace))
 	s.mux.HandleFunc("POST /api/plan", s.full(s.plan))

@@ -6,7 +6,7 @@ import { useSubmit } from "./hooks";
 import { Command, Failure } from "./parts";
 
 interface Change {
-  action: "scale" | "update" | "restart" | "rollback" | "drain" | "activate";
+  action: "scale" | "update" | "restart" | "rollback" | "promote" | "drain" | "activate";
   id: string;
   replicas?: number;
   image?: string;

@@ -1,6 +1,7 @@
 // The frame around all pages, and which page an address leads to.
 import { render } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { DoorPage } from "./door";
 import { EventsPage } from "./events";
 import { clock, facts, number } from "./format";
 import { useEventValue } from "./hooks";
@@ -12,7 +13,7 @@ import { ServicePage } from "./service";
 import { SignIn, useSession } from "./signin";
 import { cluster, useLiveCluster } from "./store";
 
-const PAGES = { "": "Overview", nodes: "Nodes", networks: "Networks", events: "Events" };
+const PAGES = { "": "Overview", nodes: "Nodes", networks: "Networks", door: "Front door", events: "Events" };
 
 function Theme() {
   const [theme, setTheme] = useState(localStorage.getItem("shoal-theme") ?? "auto");
@@ -55,6 +56,7 @@ function Page({
   }
   if (page === "nodes") return <NodesPage />;
   if (page === "networks") return <NetworksPage />;
+  if (page === "door") return <DoorPage />;
   if (page === "events") return <EventsPage />;
   return <Overview stale={stale} />;
 }

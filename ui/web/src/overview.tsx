@@ -21,7 +21,8 @@ function ServiceRow({ service, columns }: { service: Service; columns: Node[] })
   const elsewhere = tasks.filter((task) => !columns.some((node) => node.id === placeOf(task)));
   const hosts = new Set(tasks.map((task) => nodeName(placeOf(task))));
   const why = trouble(tasks);
-  const update = service.update?.state.endsWith("completed") ? "" : updateWords(service);
+  const rolling = service.update?.state.endsWith("completed") ? "" : updateWords(service);
+  const update = service.canary?.active ? `canary ${service.canary.percent}%` : rolling;
   return (
     <tr class={service.problem?.level}>
       <th scope="row">

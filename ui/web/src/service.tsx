@@ -1,6 +1,8 @@
 // The page of one service.
 import { Backends } from "./backends";
+import { CanaryCard } from "./canary";
 import { ChangeButton } from "./change";
+import { Routes } from "./door";
 import { Events } from "./events";
 import { facts } from "./format";
 import { usePoll } from "./hooks";
@@ -52,6 +54,7 @@ function Actions({ service, detail }: { service: Service; detail: Detail }) {
           </label>
         </ChangeButton>
       )}
+      {service.canary?.active && <ChangeButton label="Promote" change={() => ({ action: "promote", id })} />}
       <ChangeButton label="Update" change={update}>
         {detail.image && (
           <label>
@@ -65,7 +68,9 @@ function Actions({ service, detail }: { service: Service; detail: Detail }) {
         </label>
       </ChangeButton>
       <ChangeButton label="Restart" change={() => ({ action: "restart", id })} />
-      {detail.previous && <ChangeButton label="Roll back" change={() => ({ action: "rollback", id })} />}
+      {(detail.previous || service.canary?.active) && (
+        <ChangeButton label="Roll back" change={() => ({ action: "rollback", id })} />
+      )}
     </div>
   );
 }
@@ -98,9 +103,11 @@ export function ServicePage({ service, mayChange }: { service: Service; mayChang
         {mayChange && detail && <Actions service={service} detail={detail} />}
       </div>
       <Problems list={problem ? [{ ...problem, hint: problem.hintAtLogs ?? problem.hint }] : []} />
+      <CanaryCard service={service} />
       <UpdateProgress service={service} />
       <TaskTable title="Replicas" tasks={tasksOfService(id)} />
       <Logs id={id} />
+      {service.routed && <Routes service={id} version={service.version} />}
       <Requests id={id} />
       <Backends service={service} />
       <Flows traffic={traffic} />

@@ -101,7 +101,15 @@ export function Legend() {
 function taskRow(task: Task) {
   return (
     <tr key={task.id}>
-      <th scope="row">{task.service ? <a href={`#/services/${task.service}`}>{task.name}</a> : task.name}</th>
+      <th scope="row">
+        {task.service ? <a href={`#/services/${task.service}`}>{task.name}</a> : task.name}
+        {task.canary && (
+          <>
+            {" "}
+            <b class="tag">canary</b>
+          </>
+        )}
+      </th>
       <td class="nowrap">
         <Square look={look(task)} /> {look(task)} <small class="dim">{ago(task.at)}</small>
       </td>

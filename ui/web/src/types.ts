@@ -26,9 +26,21 @@ export interface Service {
   ports?: string[];
   networks?: string[];
   update?: { state: string; message?: string; at: number };
+  canary?: Canary;
+  routed?: boolean;
   problem?: Problem;
   guarded?: boolean;
   version: number;
+}
+
+export interface Canary {
+  state: string;
+  active?: boolean;
+  percent: number;
+  image?: string;
+  summary: string;
+  old?: string;
+  new?: string;
 }
 
 export interface Task {
@@ -43,6 +55,7 @@ export interface Task {
   at: number;
   health?: string;
   paused?: boolean;
+  canary?: boolean;
   deaf?: boolean;
   failed?: { count: number; at: number; node?: string; state: string; message?: string };
 }

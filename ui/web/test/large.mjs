@@ -32,13 +32,23 @@ test("a service", async () => {
   await go(page, "Overview", SHOAL_MARKUP);
   await sees(page, "950 connections"); // one on each node that is up
   await sees(page, "Search to see 900 more nodes.");
-  await check("Update", "Replicas", "Backends", "Logs", "Who connects", "events");
+  await check("Canary", "Update", "Replicas", "Routes", "Backends", "Logs", "Who connects", "events");
   await section(page, "Backends").getByRole("searchbox").fill("node949");
   await sees(section(page, "Backends"), /^node949$/);
   await button(page, "Restart…").click();
   await sees(page.locator("dialog"), SHOAL_MARKUP);
   await check();
   await button(page, "Cancel").click();
+});
+
+test("the front door", async () => {
+  await button(page, "Promote…").click();
+  await sees(page.locator("dialog"), "shoal svc promote");
+  await button(page, "Cancel").click();
+  await go(page, "Front door");
+  await sees(page, "no holder");
+  await sees(page, "502 × 6");
+  await check("Floating addresses", "Routes");
 });
 
 test("nodes", async () => {
