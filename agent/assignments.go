@@ -21,6 +21,7 @@ func (m *member) assign(a *assignment.Assignment) {
 	}
 	m.peer.Recheck()
 	m.renewal.Wake()
+	m.certs.Wake()
 	m.cache.Changed()
 	m.directory.TellGossip()
 	if relisted {

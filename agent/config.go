@@ -78,6 +78,11 @@ type Config struct {
 	// LargeAbove is the number of nodes above which the cluster is large, while this node leads
 	// it; 0: state.LargeAbove.
 	LargeAbove int
+	// DefaultIssuer is the ACME directory for routes while this node leads a cluster that has chosen none;
+	// empty: the cluster's CA.
+	DefaultIssuer string
+	// VolatileDir is cleared on reboot. A manager with autolock keeps the keys of routes there; empty: nowhere.
+	VolatileDir string
 	// CPUs is the number of cores that tasks can use; 0: those of this process.
 	CPUs int
 	// Poll is the time between looks at a kernel that has reported no change, and at whether programs

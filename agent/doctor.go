@@ -35,6 +35,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Services,
 		checks.Canaries,
 		checks.Volumes,
+		m.certs.Check,
 		checks.Rules,
 		disk.Faults(m.diskFaults).Check,
 		m.paths.CheckOwn,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/certs"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
@@ -110,7 +111,7 @@ func (a *Agent) forget() error {
 // removeClusterFiles removes what a life in a cluster leaves on disk: of one
 // that was left, or of an init or join that was cut short by the agent's death.
 func (a *Agent) removeClusterFiles() error {
-	errs := []error{durable.RemoveTwice(peer.Path(a.cfg.DataDir))}
+	errs := []error{durable.RemoveTwice(peer.Path(a.cfg.DataDir)), certs.Remove(a.cfg.DataDir, a.cfg.VolatileDir)}
 	for _, p := range []string{control.MarkPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), cache.Path(a.cfg.DataDir), claims.Path(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), control.LockPath(a.cfg.DataDir)} {
 		errs = append(errs, os.RemoveAll(p))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
+	"github.com/shoalnet/shoal/agent/internal/certs"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
@@ -86,6 +87,7 @@ type member struct {
 	proxy      *proxy.Proxy
 	kernel     *kernel.Reader
 	claims     *claims.Verifier
+	certs      *certs.Keeper
 	paths      *paths.Watcher
 	encryption *encryption.Status
 	tasks      *runner.Tasks
@@ -193,6 +195,7 @@ func (m *member) start() error {
 	})
 	m.run(m.mover.Run)
 	m.run(m.plugins.Run)
+	m.run(m.certs.Run)
 	m.run(m.paths.Run)
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/certs"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
@@ -77,6 +78,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 			return control.ManagerConfig{
 				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
+				DefaultIssuer: m.cfg.DefaultIssuer,
 			}
 		},
 	})
@@ -84,10 +86,15 @@ func (m *member) buildControl(addr netip.AddrPort) {
 
 // buildNetwork creates the data plane, the name server, and the parts that watch them.
 func (m *member) buildNetwork(id identity.Identity) {
+	m.certs = certs.New(certs.Config{
+		Node: id.NodeID, Managers: m.client, Assignment: m.assigned.Get, Replaced: m.fwd.Replaced,
+		Dir:     func() string { return certs.Dir(m.cfg.DataDir, m.cfg.VolatileDir) },
+		Serving: func() bool { return m.proxy.Serving() }, Changed: func() { m.proxy.Wake() },
+		Saved: m.files.Saved("certificates of routes"), Log: m.log,
+	})
 	m.proxy = proxy.New(proxy.Config{
+		Certificates: m.certs.Current, Answer: m.certs.Answer,
 		Machine: m.cfg.Proxy, Changed: m.reports.Wake, Log: m.log,
-		Certificates: func() []spec.Certificate { return nil },
-		Answer:       func(context.Context, string, string) (string, bool) { return "", false },
 	})
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,

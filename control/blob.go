@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -98,6 +99,9 @@ func (s *service) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.
 		return err
 	}); err != nil {
 		return nil, err
+	}
+	if s.m.fsm.read(func(st *state.State) { err = routecerts.CheckSecret(st, b) }); err != nil {
+		return nil, invalid(err)
 	}
 	if b.ID == is.ID && maps.Equal(b.Labels, is.Labels) {
 		b = is

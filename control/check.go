@@ -81,11 +81,11 @@ func (s *service) command(st *state.State, ch *shoalv1.Change) (cmd state.Comman
 		cmd.ReplaceBlob.Blob, err = newBlob(ch.ReplaceBlob, cmp.Or(ch.ReplaceBlob.Id, spec.NewID()))
 	case ch.CreateService != nil:
 		cmd.CreateService = &state.CreateService{ID: spec.NewID(), Created: time.Now().UnixMilli()}
-		cmd.CreateService.Spec, err = serviceSpec(st, ch.CreateService)
+		cmd.CreateService.Spec, err = s.specIn(st, ch.CreateService)
 	case ch.UpdateService != nil:
 		cmd.UpdateService = &state.UpdateService{Ref: ch.UpdateService.Name, Spec: &spec.ServiceSpec{},
 			Canary: api.ToCanaryRequest(ch.Canary)}
-		*cmd.UpdateService.Spec, err = serviceSpec(st, ch.UpdateService)
+		*cmd.UpdateService.Spec, err = s.specIn(st, ch.UpdateService)
 	case ch.RemoveService != "":
 		cmd.RemoveService = &state.RemoveService{Ref: ch.RemoveService}
 	default:

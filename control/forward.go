@@ -472,6 +472,9 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 // the same again.
 func repeatable(path string) bool {
 	verb := peer.Verb(path)
+	if slices.Contains([]string{"ShowProxy", "ShowRouteCA", "ProxyCertificates", "ProxyChallenges"}, verb) {
+		return true
+	}
 	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "SyncVolumes", "TaskBlobs", "CheckEndpoints", "CheckChanges", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
 }
 

@@ -21,6 +21,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/internal/canary"
+	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -89,6 +90,8 @@ type ManagerConfig struct {
 	HostRoutes func() []netip.Prefix
 	Log        *slog.Logger
 	Tuning     Tuning
+	// DefaultIssuer is the ACME directory for routes in a cluster that has chosen none; empty: the cluster's CA.
+	DefaultIssuer string
 }
 
 // RaftDir is where a manager keeps raft's log and snapshots.
@@ -107,6 +110,8 @@ type Manager struct {
 	removal sync.RWMutex // keeps removeNode and refreshNode apart
 
 	trans *transport
+
+	certificates *routecerts.Keeper
 
 	watching atomic.Int64 // streams of Watch
 
@@ -155,6 +160,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		cfg.HostRoutes = func() []netip.Prefix { return nil }
 	}
 	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log), lastSeen: map[string]time.Time{}, applied: map[string]uint64{}, tidings: make(bell), wakeNodes: make(chan struct{}, 1), wakeVoters: make(chan struct{}, 1)}
+	m.certificates = routecerts.New(routecerts.Config{
+		Read: m.fsm.read, Next: m.fsm.next, Propose: m.Propose, DefaultIssuer: cfg.DefaultIssuer, Log: cfg.Log,
+	})
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -396,6 +404,7 @@ func (m *Manager) lead(ctx context.Context) {
 	wg.Go(func() { m.keepGossipKeys(ctx) })
 	wg.Go(func() { m.keepEncryption(ctx) })
 	wg.Go(func() { m.keepRoots(ctx) })
+	wg.Go(func() { m.certificates.Run(ctx) })
 	wg.Wait()
 }
 

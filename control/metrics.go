@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -51,6 +52,7 @@ func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
 		descCanaryPercent, descCanaryReplicas, descCanaryAttempts, descCanaryErrors} {
 		ch <- d
 	}
+	routecerts.DescribeMetrics(ch)
 }
 
 // Collect implements prometheus.Collector.
@@ -88,6 +90,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	if !leads {
 		return
 	}
+	m.certificates.Collect(ch)
 	type nodeKind struct{ status, role, availability string }
 	nodes, tasks := map[nodeKind]int{}, map[string]int{}
 	desired, running := map[string]int{}, map[string]int{}

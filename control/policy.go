@@ -9,13 +9,13 @@ import (
 
 // serviceSpec returns a request's spec as it is proposed.
 func (s *service) serviceSpec(in *shoalv1.ServiceSpec) (sp spec.ServiceSpec, err error) {
-	s.m.fsm.read(func(st *state.State) { sp, err = serviceSpec(st, in) })
+	s.m.fsm.read(func(st *state.State) { sp, err = s.specIn(st, in) })
 	return sp, err
 }
 
-// serviceSpec converts a spec, and writes its rules as they are stored: see spec.NameAllows. Names
+// specIn converts a spec, and writes its rules as they are stored: see spec.NameAllows. Names
 // that don't exist yet are services', because a stack may create its services in any order.
-func serviceSpec(st *state.State, in *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
+func (s *service) specIn(st *state.State, in *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
 	sp, err := api.ToServiceSpec(in)
 	isService := func(name string) bool { v, err := st.Service(name); return err == nil && v.Spec.Name == name }
 	isNetwork := func(name string) bool { n, err := st.Network(name); return err == nil && n.Name == name }
@@ -23,6 +23,9 @@ func serviceSpec(st *state.State, in *shoalv1.ServiceSpec) (spec.ServiceSpec, er
 		if err == nil && len(*list) > 0 {
 			*list, err = spec.NameAllows(*list, isService, isNetwork)
 		}
+	}
+	if err == nil {
+		err = s.prepareRoutes(st, &sp)
 	}
 	if err != nil {
 		return sp, invalid(err)

@@ -1,63 +1,173 @@
 package control
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
+	"slices"
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/routecerts"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
 )
 
-func errNoCertificates() error {
-	return connect.NewError(connect.CodeUnimplemented, errors.New("this version has no certificates for routes"))
+// prepareRoutes gives a spec's routes the spelling that is stored, and checks their certificates.
+func (s *service) prepareRoutes(st *state.State, sp *spec.ServiceSpec) (err error) {
+	for i, r := range sp.Routes {
+		if sp.Routes[i], err = r.Canonical(); err != nil {
+			return fmt.Errorf("service %s: route %q: %w", sp.Name, r.Name(), err)
+		}
+	}
+	if err := s.m.certificates.CheckRoutes(st, sp.Routes); err != nil {
+		return fmt.Errorf("service %s: %w", sp.Name, err)
+	}
+	return nil
 }
 
-// ListRoutes is refused.
+// canonicalHost returns a host as routes have it.
+func canonicalHost(host string) (string, error) {
+	r, err := spec.Route{Host: host}.Canonical()
+	if err != nil {
+		return "", invalid(err)
+	}
+	return r.Host, nil
+}
+
+func proxyNames(st *state.State) (names []string) {
+	for _, n := range routecerts.ReadyProxies(st) {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+// ListRoutes returns routes with their certificates.
 func (s *service) ListRoutes(
-	context.Context, *connect.Request[shoalv1.ListRoutesRequest],
-) (*connect.Response[shoalv1.ListRoutesResponse], error) {
-	return nil, errNoCertificates()
+	_ context.Context, req *connect.Request[shoalv1.ListRoutesRequest],
+) (_ *connect.Response[shoalv1.ListRoutesResponse], err error) {
+	host := req.Msg.Host
+	if host != "" {
+		if host, err = canonicalHost(host); err != nil {
+			return nil, err
+		}
+	}
+	resp := &shoalv1.ListRoutesResponse{}
+	var services []spec.Service
+	if err := s.read(func(st *state.State) error {
+		switch resp.Nodes = proxyNames(st); {
+		case req.Msg.Service != "":
+			v, err := st.Service(req.Msg.Service)
+			services = []spec.Service{v}
+			return err
+		case host != "":
+			services = st.ServicesOfHost(host)
+		case st.HasRoutes():
+			services = st.Services()
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	var hosts []string
+	for _, v := range services {
+		for _, r := range v.Spec.Routes {
+			if host == "" || r.Host == host {
+				hosts = append(hosts, r.Host)
+				resp.Routes = append(resp.Routes, &shoalv1.RouteInfo{Route: api.Route(r), ServiceId: v.ID, Service: v.Spec.Name})
+			}
+		}
+	}
+	slices.Sort(hosts)
+	certificates := s.m.certificates.Describe(slices.Compact(hosts))
+	for _, r := range resp.Routes {
+		if !r.Route.Http {
+			r.Certificate = certificates[r.Route.Host]
+		}
+	}
+	slices.SortFunc(resp.Routes, func(a, b *shoalv1.RouteInfo) int {
+		return cmp.Or(cmp.Compare(a.Route.Host, b.Route.Host), cmp.Compare(a.Route.Path, b.Route.Path))
+	})
+	return connect.NewResponse(resp), nil
 }
 
-// RenewRoute is refused.
+// RenewRoute has a host's certificate ordered now.
 func (s *service) RenewRoute(
-	context.Context, *connect.Request[shoalv1.RenewRouteRequest],
+	ctx context.Context, req *connect.Request[shoalv1.RenewRouteRequest],
 ) (*connect.Response[shoalv1.RenewRouteResponse], error) {
-	return nil, errNoCertificates()
+	host, err := canonicalHost(req.Msg.Host)
+	if err == nil {
+		err = s.m.verify()
+	}
+	if err == nil {
+		err = s.m.certificates.Renew(ctx, host)
+	}
+	return connect.NewResponse(&shoalv1.RenewRouteResponse{}), err
 }
 
-// ShowProxy is refused.
+// ShowProxy returns the cluster's settings for routes.
 func (s *service) ShowProxy(
 	context.Context, *connect.Request[shoalv1.ShowProxyRequest],
 ) (*connect.Response[shoalv1.ShowProxyResponse], error) {
-	return nil, errNoCertificates()
+	resp := &shoalv1.ShowProxyResponse{DefaultDirectory: s.m.certificates.DefaultIssuer()}
+	err := s.read(func(st *state.State) error {
+		set := st.ProxySettings()
+		resp.Proxy, resp.Issuer, resp.Version = api.Proxy(set.Proxy), api.Issuer(set.Issuer), set.Version
+		resp.Nodes = proxyNames(st)
+		return nil
+	})
+	return connect.NewResponse(resp), err
 }
 
-// UpdateProxy is refused.
+// UpdateProxy replaces the cluster's settings for routes.
 func (s *service) UpdateProxy(
-	context.Context, *connect.Request[shoalv1.UpdateProxyRequest],
+	ctx context.Context, req *connect.Request[shoalv1.UpdateProxyRequest],
 ) (*connect.Response[shoalv1.UpdateProxyResponse], error) {
-	return nil, errNoCertificates()
+	set := state.ProxySettings{
+		Proxy: api.ToProxy(req.Msg.Proxy), Issuer: api.ToIssuer(req.Msg.Issuer), Version: req.Msg.Version,
+	}
+	if err := set.Issuer.Validate(); err != nil {
+		return nil, invalid(err)
+	}
+	_, err := s.m.Propose(ctx, state.Command{UpdateProxy: &state.UpdateProxy{Settings: set}})
+	return connect.NewResponse(&shoalv1.UpdateProxyResponse{}), err
 }
 
-// ShowRouteCA is refused.
+// ShowRouteCA returns the certificate of the cluster's CA for routes.
 func (s *service) ShowRouteCA(
-	context.Context, *connect.Request[shoalv1.ShowRouteCARequest],
+	ctx context.Context, _ *connect.Request[shoalv1.ShowRouteCARequest],
 ) (*connect.Response[shoalv1.ShowRouteCAResponse], error) {
-	return nil, errNoCertificates()
+	if err := s.m.verify(); err != nil {
+		return nil, err
+	}
+	ca, err := s.m.certificates.Authority(ctx)
+	return connect.NewResponse(&shoalv1.ShowRouteCAResponse{Certificate: string(ca)}), err
 }
 
-// ProxyCertificates is refused.
+// ProxyCertificates gives a node of the proxy the certificates and keys that have changed.
 func (s *service) ProxyCertificates(
-	context.Context, *connect.Request[shoalv1.ProxyCertificatesRequest],
+	ctx context.Context, req *connect.Request[shoalv1.ProxyCertificatesRequest],
 ) (*connect.Response[shoalv1.ProxyCertificatesResponse], error) {
-	return nil, errNoCertificates()
+	term, err := s.m.sureTerm()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(term, cancel)()
+	resp, err := s.m.certificates.Changes(ctx, req.Msg)
+	return connect.NewResponse(resp), err
 }
 
-// ProxyChallenges is refused.
+// ProxyChallenges gives a node of the proxy the answers to the open challenges.
 func (s *service) ProxyChallenges(
-	context.Context, *connect.Request[shoalv1.ProxyChallengesRequest],
+	_ context.Context, req *connect.Request[shoalv1.ProxyChallengesRequest],
 ) (*connect.Response[shoalv1.ProxyChallengesResponse], error) {
-	return nil, errNoCertificates()
+	if err := s.m.verify(); err != nil {
+		return nil, err
+	}
+	resp, err := s.m.certificates.Challenges(req.Msg.Node)
+	return connect.NewResponse(resp), err
 }

@@ -424,7 +424,8 @@ func (l *Lab) startAgent(n *Node) error {
 		"--hide", l.Dir, "--socket", n.Socket, "--instance", n.Netns, "--advertise-addr", n.Addr.String(), "--containerd", l.containerdAddress()}, l.Args...)
 	cmd := exec.Command(l.Binary, args...)
 	cmd.Dir = "/"
-	cmd.Env = append(os.Environ(), l.Env...)
+	// A lab never calls a public CA. Older agents ignore the variable, where they would refuse a flag.
+	cmd.Env = slices.Concat(os.Environ(), []string{"SHOAL_DEFAULT_ISSUER=cluster"}, l.Env)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return l.change(func() error {

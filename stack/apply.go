@@ -177,7 +177,7 @@ func (d *deployment) units() (units []rollout.Unit, names []string) {
 		if len(later) > 0 {
 			u.Finish = func(ctx context.Context) (*shoalv1.Service, error) {
 				for _, m := range later {
-					d.Say(fmt.Sprintf("Moving port %d/%s from service %s to %s", m.port.Published, m.port.Protocol, m.holder, v.name))
+					d.Say(fmt.Sprintf("Moving %s from service %s to %s", m.what(), m.holder, v.name))
 				}
 				s, err := d.send(ctx, v, later, nil)
 				return s, during(Change{Action: Update, Kind: "service", Name: v.name}, err)
@@ -291,6 +291,7 @@ func (d *deployment) wanted(ctx context.Context, v *servicePlan, is *shoalv1.Ser
 	want.Ports = slices.DeleteFunc(want.Ports, func(p spec.Port) bool {
 		return slices.ContainsFunc(leave, func(m portMove) bool { return m.port == p })
 	})
+	want.Routes = slices.DeleteFunc(want.Routes, func(r spec.Route) bool { return movesRoute(leave, r) })
 	return api.ServiceSpec(want), err
 }
 

@@ -115,7 +115,9 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 			add(&shoalv1.Change{CreateNetwork: req})
 		case ch.Kind != "service":
 			b := blobs[key].message()
-			b.Data = []byte{0} // the real data were validated, and would make the request too large
+			if !p.isCertificate(b) {
+				b.Data = []byte{0} // the real data were validated, and would make the request too large
+			}
 			if ch.Action == Create {
 				add(&shoalv1.Change{CreateBlob: b})
 			} else if v := p.versions[key]; v != nil {

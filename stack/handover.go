@@ -15,11 +15,25 @@ import (
 	"github.com/shoalnet/shoal/stack/internal/rollout"
 )
 
-// portMove is a published port that a service gets from another one. The holder is updated to
+// portMove is a published port or a route that a service gets from another one. The holder is updated to
 // give it up just before, which replaces no task. So ports can also be swapped.
 type portMove struct {
 	holder string
 	port   spec.Port // as the taker asks for it
+	route  string    // its host and path; empty: the move is of the port
+}
+
+// what names the port or the route.
+func (m portMove) what() string {
+	if m.route != "" {
+		return "route " + m.route
+	}
+	return fmt.Sprintf("port %d/%s", m.port.Published, m.port.Protocol)
+}
+
+// take plans a move to a service.
+func (v *servicePlan) take(m portMove) {
+	v.takes, v.fields = append(v.takes, m), append(v.fields, fmt.Sprintf("takes %s from %s", m.what(), m.holder))
 }
 
 // holding is a published port of a service.
@@ -62,7 +76,7 @@ func (p *Plan) givesUp(h holding) bool {
 
 // handOver plans how ports and data pass from one service to another.
 func (p *Plan) handOver(now cluster) {
-	held, users := now.published(), map[string][]string{}
+	held, users, givenUp := now.published(), map[string][]string{}, p.routesGivenUp(now)
 	for _, name := range slices.Sorted(maps.Keys(p.pruned)) {
 		for _, what := range exclusive(p.pruned[name].Spec) {
 			users[what] = append(users[what], name)
@@ -86,10 +100,10 @@ func (p *Plan) handOver(now cluster) {
 				if h.service == v.name || !port.Clashes(h.port) || !p.givesUp(h) || slices.Contains(v.follows, h.service) {
 					continue
 				}
-				v.takes = append(v.takes, portMove{h.service, port})
-				v.fields = append(v.fields, fmt.Sprintf("takes port %d/%s from %s", port.Published, port.Protocol, h.service))
+				v.take(portMove{holder: h.service, port: port})
 			}
 		}
+		p.takeRoutes(v, givenUp, held)
 		p.shareNeeds(v)
 	}
 }
@@ -141,7 +155,7 @@ func exclusive(s *shoalv1.ServiceSpec) (out []string) {
 	return out
 }
 
-// withoutPorts returns a service as it is after it has given up the ports of moves. It returns
+// withoutPorts returns a service as it is after it has given up the ports and routes of moves. It returns
 // nil if the service has none of them.
 func withoutPorts(s *shoalv1.Service, moves []portMove) *shoalv1.Service {
 	var have, asked []spec.Port
@@ -150,10 +164,14 @@ func withoutPorts(s *shoalv1.Service, moves []portMove) *shoalv1.Service {
 			have, asked = append(have, h.port), append(asked, h.asked)
 		}
 	}
-	if len(have) == len(s.GetPorts()) {
+	routes := slices.DeleteFunc(slices.Clone(s.GetSpec().GetRoutes()), func(r *shoalv1.Route) bool {
+		return movesRoute(moves, api.ToRoute(r))
+	})
+	if len(have) == len(s.GetPorts()) && len(routes) == len(s.GetSpec().GetRoutes()) {
 		return nil
 	}
 	out := proto.CloneOf(s)
+	out.Spec.Routes = routes
 	out.Ports, out.Spec.Ports = api.Ports(have), api.Ports(asked)
 	return out
 }

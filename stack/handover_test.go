@@ -38,7 +38,7 @@ func TestHandOver(t *testing.T) {
 	}
 	p.handOver(now)
 	proxy := p.services["proxy"]
-	if !slices.Equal(proxy.takes, []portMove{{"www", tcp(80)[0]}}) || !slices.Equal(proxy.needs, []rollout.Need{migrated}) {
+	if !slices.Equal(proxy.takes, []portMove{{holder: "www", port: tcp(80)[0]}}) || !slices.Equal(proxy.needs, []rollout.Need{migrated}) {
 		t.Errorf("proxy takes %v after %v", proxy.takes, proxy.needs)
 	}
 	if left := withoutPorts(now.services["www"], proxy.takes).Spec.Ports; len(left) != 1 || left[0].Published != 81 {

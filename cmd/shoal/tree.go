@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/mancmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/networkcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/nodecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/routecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/secretcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/servicecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/stackcmd"
@@ -58,7 +59,7 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 	net.AddCommand(cnicmd.New(c))
 	root.AddCommand(agentcmd.New(c), labcmd.New(c), snapshotcmd.New(c))
 	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
-	root.AddCommand(addresscmd.New(c))
+	root.AddCommand(addresscmd.New(c), routecmd.New(c))
 	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))
 	root.AddCommand(slices.Concat(
 		clustercmd.Commands(c, agent.OwnAddr), taskcmd.Commands(c), imagecmd.Commands(c),

@@ -127,7 +127,10 @@ func (s *State) checkRoutes(id string, sp spec.ServiceSpec) error {
 		}
 	}
 	for _, r := range sp.Routes {
-		if r.Secret != "" && s.routing.secrets[r.Secret] == nil && s.secretNamed(r.Secret) == nil {
+		if r.Secret == "" || s.routing.secrets[r.Secret] != nil {
+			continue
+		}
+		if _, ok := s.SecretData(r.Secret); !ok {
 			return fmt.Errorf("service %s: route %s: %w", sp.Name, r.Name(), &NotFoundError{"secret", r.Secret})
 		}
 	}
@@ -251,14 +254,14 @@ func (s *State) HostsOfSecret(name string) []string {
 	return slices.Sorted(maps.Keys(s.routing.secrets[name]))
 }
 
-// secretNamed returns the current version of a secret, or nil.
-func (s *State) secretNamed(name string) *spec.Blob {
+// SecretData returns the current content of the secret of a name, which must not be changed.
+func (s *State) SecretData(name string) ([]byte, bool) {
 	for _, b := range s.blobs {
 		if b.Kind == spec.KindSecret && b.Name == name && !b.Superseded {
-			return b
+			return b.Data, true
 		}
 	}
-	return nil
+	return nil, false
 }
 
 // hostsOfBlob returns the hosts whose certificate is in a version of a secret or config.

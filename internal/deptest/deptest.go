@@ -79,8 +79,12 @@ var Rules = []Rule{
 	// One importer each: what a library is changed for is then one package.
 	{From: "...", To: "github.com/hashicorp/memberlist", Except: []string{"./gossip/..."}, Why: "gossip hides memberlist"},
 	{From: "...", To: "github.com/miekg/dns", Except: []string{"./dns/...", "./internal/tools/bench"}, Why: "dns hides miekg/dns"},
+	{From: "...", To: "github.com/caddyserver/certmagic", Except: []string{"./control/internal/routecerts"},
+		Why: "only the leader orders certificates"},
+	{From: "./control/internal/...", To: "./control", Why: "a part of the manager declares what it needs in its Config"},
 	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
-	{From: "...", To: "crypto/tls", Except: []string{"./internal/proxy/server", "./peer", "./ui"}, Why: "one listener and one dialer between nodes, and one listener for browsers"},
+	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/certpem", "./internal/proxy/server"},
+		Why: "one listener and one dialer between nodes, and one listener for browsers"},
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
 	{From: "...", To: "github.com/containernetworking/cni/pkg/skel", Except: []string{"./cni"}, Why: "package cni is the plugin"},
 	{From: "...", To: "github.com/moby/moby/client", Except: []string{"./docker/engine"}, Why: "docker/engine is all that asks a Docker Engine"},

@@ -82,6 +82,7 @@ func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
 	if err == nil {
 		WarnOfNotes(ctx, c, s)
 		WarnOfFindings(ctx, c, s)
+		ServiceRoutes(ctx, c, quiet, s)
 	}
 	return err
 }

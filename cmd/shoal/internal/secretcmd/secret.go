@@ -173,6 +173,9 @@ func replaceBlob(ctx context.Context, c *cli.Env, b *shoalv1.Blob, file string, 
 	}
 	fmt.Fprintln(c.Out, b.Name)
 	users, err := c.API().UseVersion(ctx, b)
+	if !detach && b.Kind == string(spec.KindSecret) {
+		converge.SecretRoutes(ctx, c, b.Name)
+	}
 	errs := []error{err}
 	for _, s := range users {
 		if !detach && ctx.Err() == nil {

@@ -56,7 +56,7 @@ func NewListing(c *cli.Env) *Listing {
 				}
 				return cmp.Or(strings.Join(vips, ","), "-")
 			}},
-			{Head: "PORTS", Text: func(s service) string { return cmp.Or(view.Ports(s.Ports), "-") }},
+			{Head: "PORTS", Text: func(s service) string { return cmp.Or(view.Entrances(s), "-") }},
 			{Head: "MODE", Wide: true, Text: view.ServiceMode},
 			{Head: "ENDPOINT MODE", Wide: true, Text: func(s service) string { return s.GetSpec().GetEndpointMode() }},
 			{Head: "KIND", Wide: true, Text: func(s service) string {

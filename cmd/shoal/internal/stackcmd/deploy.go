@@ -163,6 +163,7 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 			converge.WarnOfNotes(ctx, c, s)
 		}
 		converge.WarnOfFindings(ctx, c, changed...)
+		converge.ServiceRoutes(ctx, c, quiet, changed...)
 	}
 	return err
 }

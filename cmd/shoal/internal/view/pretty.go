@@ -145,6 +145,12 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 	p.line(0, "Endpoint Mode", v.Spec.EndpointMode)
 	p.line(0, "Egress", v.Spec.Egress)
 	prettyBalance(p, v.Spec.Balance)
+	if len(v.Spec.Routes) > 0 {
+		p.head("Routes")
+	}
+	for _, r := range v.Spec.Routes {
+		fmt.Fprintf(w, " %s\n", r)
+	}
 	if len(v.Ports) > 0 {
 		p.head("Ports")
 	}

@@ -1,6 +1,7 @@
 package agentcmd
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"os"
@@ -88,6 +89,10 @@ Their sockets would give a task control of the cluster or the node.`,
 				}
 				cfg.Gossip = cfg.Gossip.SlowProbes(n)
 			}
+			if cfg.DefaultIssuer, err = spec.ParseIssuer(cmp.Or(os.Getenv("SHOAL_DEFAULT_ISSUER"), "default")); err != nil {
+				return cli.UsageError(cmd, fmt.Errorf("SHOAL_DEFAULT_ISSUER: %w", err))
+			}
+			cfg.DefaultIssuer, cfg.VolatileDir = cmp.Or(cfg.DefaultIssuer, spec.LetsEncrypt), runDir
 			if err := cfg.Validate(); err != nil {
 				return cli.UsageError(cmd, err)
 			}

@@ -1,0 +1,98 @@
+package certs
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	listTimeout = 3 * time.Second
+	maxFindings = 10
+)
+
+// Check reports hosts whose certificates are missing, expire or have expired.
+// Without the leader's list, as on a worker, it checks the node's own certificates.
+func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
+	if !hasRoutes(k.cfg.Assignment()) {
+		return
+	}
+	if n.Cluster().HasAll {
+		ctx, cancel := context.WithTimeout(ctx, listTimeout)
+		defer cancel()
+		if resp, err := k.cfg.Managers.ListRoutes(ctx, connect.NewRequest(&shoalv1.ListRoutesRequest{})); err == nil {
+			r.Add("certificates", summarize(clusterFindings(resp.Msg.Routes))...)
+			return
+		}
+	}
+	if k.needed() {
+		r.Add("certificates", summarize(k.ownFindings(time.Now()))...)
+	}
+}
+
+// summarize returns the first problems, or that there are none among some hosts.
+func summarize(problems []doctor.Finding, hosts int) []doctor.Finding {
+	switch {
+	case hosts == 0:
+		return nil
+	case len(problems) == 0:
+		return []doctor.Finding{doctor.OK("every route with HTTPS has a valid certificate")}
+	case len(problems) > maxFindings:
+		more := doctor.Warn(fmt.Sprintf("%d more hosts have problems", len(problems)-maxFindings), "see 'shoal route ls'")
+		for _, p := range problems[maxFindings:] {
+			if p.Status != more.Status {
+				more = doctor.Error(more.Message, more.Hint)
+			}
+		}
+		return append(problems[:maxFindings], more)
+	}
+	return problems
+}
+
+func clusterFindings(routes []*shoalv1.RouteInfo) (problems []doctor.Finding, hosts int) {
+	for host, c := range client.Certificates(routes) {
+		hosts++
+		text, hint := client.CertificateProblem(host, c), "see 'shoal route inspect "+host+"'"
+		if c.Failures > 0 {
+			hint = "Shoal tries again by itself, or at once with 'shoal route renew " + host + "'"
+		}
+		switch c.State {
+		case spec.CertificateFailed, spec.CertificateExpired:
+			problems = append(problems, doctor.Error(text, hint))
+		case spec.CertificatePending, spec.CertificateExpiring:
+			problems = append(problems, doctor.Warn(text, hint))
+		}
+	}
+	return problems, hosts
+}
+
+func (k *Keeper) ownFindings(now time.Time) (problems []doctor.Finding, hosts int) {
+	const hint = "run 'shoal route ls' on a manager"
+	have, seen := map[string]spec.Certificate{}, map[string]bool{}
+	for _, c := range k.Current() {
+		have[c.Hosts[0]] = c
+	}
+	for _, s := range k.cfg.Assignment().Services {
+		for _, r := range s.Spec.Routes {
+			if r.HTTP || seen[r.Host] {
+				continue
+			}
+			seen[r.Host] = true
+			switch leaf, err := certpem.Leaf(have[r.Host].Chain); {
+			case err != nil:
+				problems = append(problems, doctor.Warn("this node has no certificate for "+r.Host+", so HTTPS fails", hint))
+			case now.After(leaf.NotAfter):
+				problems = append(problems, doctor.Error("this node's certificate for "+r.Host+" has expired", hint))
+			}
+		}
+	}
+	return problems, len(seen)
+}

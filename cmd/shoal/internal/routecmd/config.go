@@ -1,0 +1,186 @@
+package routecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
+	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// maxFile is more than the managers accept as a CA file, so that they name the limit.
+const maxFile = 1 << 20
+
+// configFlags are the settings that 'route config' changes.
+type configFlags struct {
+	set                   *pflag.FlagSet
+	constraints, add, rm  []string
+	accessLog             bool
+	issuer, email, caFile string
+}
+
+func config(c *cli.Env) *cobra.Command {
+	f := configFlags{set: pflag.NewFlagSet("", pflag.ContinueOnError)}
+	cmd := &cobra.Command{
+		Use: "config", Short: "Show or change the proxy's nodes and the issuer of certificates", Args: cli.Exactly(0),
+		Long: `Config changes the settings that its flags name, and shows all settings.
+
+The proxy runs on all nodes that match the constraints, while the cluster has routes. Only
+these nodes get the keys of certificates. Another issuer replaces the certificates of the
+previous one; they stay in use until then. Ordering from a CA accepts its terms of service.`,
+		Example: `  shoal route config
+  shoal route config --constraint node.labels.edge==true --access-log
+  shoal route config --email admin@example.com
+  shoal route config --issuer https://ca.internal/acme/directory --issuer-ca root.pem`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			now, err := settings(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			if !f.given() {
+				return showSettings(c, now)
+			}
+			req, err := f.apply(now)
+			if err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			if _, err := c.Control().UpdateProxy(cmd.Context(), connect.NewRequest(req)); err != nil {
+				return err
+			}
+			converge.Routes(cmd.Context(), c, &shoalv1.ListRoutesRequest{})
+			if now, err = settings(cmd.Context(), c); err != nil {
+				return cli.PendingError{Err: err}
+			}
+			return showSettings(c, now)
+		},
+	}
+	f.set.StringArrayVar(&f.constraints, "constraint", nil,
+		"replace the constraints that choose the proxy's nodes; an empty one: all nodes (repeatable)")
+	f.set.StringArrayVar(&f.add, "constraint-add", nil, "add a constraint, like node.labels.edge==true (repeatable)")
+	f.set.StringArrayVar(&f.rm, "constraint-rm", nil, "remove a constraint (repeatable)")
+	f.set.BoolVar(&f.accessLog, "access-log", false, "log each request; --access-log=false stops that")
+	f.set.StringVar(&f.issuer, "issuer", "",
+		"where certificates come from: letsencrypt, cluster, default, or the URL of an ACME directory")
+	f.set.StringVar(&f.email, "email", "", "e-mail address of the ACME account; empty: none")
+	f.set.StringVar(&f.caFile, "issuer-ca", "",
+		"PEM file with the CA by which the ACME directory's server is trusted; empty: the system's CAs")
+	cmd.Flags().AddFlagSet(f.set)
+	c.OutputFlag(cmd, "json")
+	return cmd
+}
+
+func settings(ctx context.Context, c *cli.Env) (*shoalv1.ShowProxyResponse, error) {
+	resp, err := c.Control().ShowProxy(ctx, connect.NewRequest(&shoalv1.ShowProxyRequest{}))
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg, nil
+}
+
+func (f *configFlags) given() (given bool) {
+	f.set.VisitAll(func(flag *pflag.Flag) { given = given || flag.Changed })
+	return given
+}
+
+// apply returns the request that changes the settings as the flags say.
+func (f *configFlags) apply(now *shoalv1.ShowProxyResponse) (_ *shoalv1.UpdateProxyRequest, err error) {
+	proxy, issuer := api.ToProxy(now.Proxy), api.ToIssuer(now.Issuer)
+	if f.set.Changed("constraint") {
+		proxy.Constraints = slices.DeleteFunc(f.constraints, func(text string) bool { return text == "" })
+	}
+	for _, text := range f.rm {
+		if !slices.Contains(proxy.Constraints, text) {
+			return nil, fmt.Errorf("the proxy has no constraint %q: 'shoal route config' shows them", text)
+		}
+	}
+	proxy.Constraints = client.With(client.Without(proxy.Constraints, f.rm), f.add)
+	if f.set.Changed("access-log") {
+		proxy.AccessLog = f.accessLog
+	}
+	if f.set.Changed("issuer") {
+		was := issuer.Directory
+		if issuer.Directory, err = spec.ParseIssuer(f.issuer); err != nil {
+			return nil, err
+		}
+		if issuer.Directory != was {
+			issuer.Roots = "" // they were those of another server
+		}
+	}
+	if f.set.Changed("email") {
+		issuer.Email = strings.TrimSpace(f.email)
+	}
+	if f.set.Changed("issuer-ca") {
+		if issuer.Roots, err = readRoots(f.caFile); err != nil {
+			return nil, fmt.Errorf("--issuer-ca: %w", err)
+		}
+	}
+	req := &shoalv1.UpdateProxyRequest{Proxy: api.Proxy(proxy), Issuer: api.Issuer(issuer), Version: now.Version}
+	return req, cmp.Or(proxy.Validate(), issuer.Validate())
+}
+
+// readRoots returns the certificates of a PEM file, or none without a file.
+func readRoots(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxFile))
+	if err != nil {
+		return "", err
+	}
+	chain := certpem.Split(data).Chain
+	if len(chain) == 0 {
+		return "", fmt.Errorf("%s has no certificate in PEM form", path)
+	}
+	return string(chain), nil
+}
+
+func showSettings(c *cli.Env, s *shoalv1.ShowProxyResponse) error {
+	out := struct {
+		Constraints []string `json:"constraints"`
+		Nodes       []string `json:"nodes"`
+		AccessLog   bool     `json:"access_log"`
+		Issuer      string   `json:"issuer"`
+		IssuerCA    string   `json:"issuer_ca"`
+		Email       string   `json:"email"`
+	}{
+		append([]string{}, s.Proxy.GetConstraints()...), append([]string{}, s.Nodes...), s.Proxy.GetAccessLog(),
+		cmp.Or(s.Issuer.GetDirectory(), s.DefaultDirectory), s.Issuer.GetRoots(), s.Issuer.GetEmail(),
+	}
+	if c.Output == "json" {
+		return c.JSON(out)
+	}
+	roots := "the system's"
+	if leaf, err := certpem.Leaf([]byte(out.IssuerCA)); err == nil {
+		roots = leaf.Subject.String()
+	}
+	rows := [][]string{
+		{"Constraints:", cmp.Or(strings.Join(out.Constraints, " "), "none")},
+		{"Nodes:", cmp.Or(strings.Join(out.Nodes, " "), "none")},
+		{"Access log:", map[bool]string{true: "on", false: "off"}[out.AccessLog]},
+		{"Issuer:", out.Issuer},
+	}
+	if out.Issuer != spec.IssuerCluster {
+		rows = append(rows, []string{"Issuer's CA:", roots})
+	}
+	c.Table(append(rows, []string{"E-mail:", cmp.Or(out.Email, "none")}))
+	return nil
+}

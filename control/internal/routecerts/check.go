@@ -1,0 +1,91 @@
+package routecerts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// The checks of this file are no rules of the log, because their results depend on the time and on Go's version.
+
+const noWildcards = "a wildcard certificate can't be ordered with an HTTP challenge: " +
+	"add ,secret=NAME to the route for your own certificate, or ,issuer=cluster for one of the cluster's CA"
+
+// CheckRoutes returns why a host of a service's routes could get no certificate.
+// It skips hosts that stay as they are, so that an expired certificate doesn't block other changes.
+func (k *Keeper) CheckRoutes(st *state.State, routes []spec.Route) error {
+	wanted := map[string]state.Host{}
+	for _, r := range routes {
+		if h := wanted[r.Host]; !r.HTTP {
+			h.Host, h.Secret, h.Issuer = r.Host, cmp.Or(h.Secret, r.Secret), cmp.Or(h.Issuer, r.Issuer)
+			wanted[r.Host] = h
+		}
+	}
+	hostsOf := map[string][]string{} // by secret
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		switch h, is := wanted[name], st.Host(name); {
+		case h.Secret != "" && h.Secret != is.Secret:
+			hostsOf[h.Secret] = append(hostsOf[h.Secret], name)
+		case !is.Secure && unorderable(name, issuerOf(h, k.settings(st))):
+			return fmt.Errorf("route %s: %s", name, noWildcards)
+		}
+	}
+	for _, secret := range slices.Sorted(maps.Keys(hostsOf)) {
+		if data, ok := st.SecretData(secret); ok { // the state refuses a missing one
+			if err := checkOwn(data, hostsOf[secret]); err != nil {
+				return fmt.Errorf("secret %s is no certificate for %s: %w", secret, spec.Few(hostsOf[secret]), err)
+			}
+		}
+	}
+	return nil
+}
+
+// CheckSecret returns why a new version of a secret doesn't fit the routes that use it.
+func CheckSecret(st *state.State, b spec.Blob) error {
+	hosts := st.HostsOfSecret(b.Name)
+	if b.Kind != spec.KindSecret || len(hosts) == 0 {
+		return nil
+	}
+	if err := checkOwn(b.Data, hosts); err != nil {
+		return fmt.Errorf("secret %s is the certificate of %s, and its new version can't be used: %w",
+			b.Name, spec.Few(hosts), err)
+	}
+	return nil
+}
+
+func checkOwn(data []byte, hosts []string) error {
+	c := certpem.Split(data)
+	c.Hosts = hosts
+	return certpem.Check(c, time.Now())
+}
+
+// Renew has a host's certificate ordered now, or returns why that isn't possible.
+func (k *Keeper) Renew(ctx context.Context, host string) error {
+	h, settings := k.look(host)
+	issuer := issuerOf(h, settings)
+	refuse := func(code connect.Code, format string, args ...any) error {
+		return connect.NewError(code, fmt.Errorf("host %s: %s", host, fmt.Sprintf(format, args...)))
+	}
+	switch f := failureAt(h, issuer); {
+	case !h.Secure:
+		return refuse(connect.CodeNotFound, "it has no route with HTTPS: 'shoal route ls' lists all routes")
+	case h.Secret != "":
+		return refuse(connect.CodeFailedPrecondition,
+			"its certificate is your own: replace it with 'shoal secret update %s FILE'", h.Secret)
+	case unorderable(host, issuer):
+		return refuse(connect.CodeFailedPrecondition, "%s", noWildcards)
+	case f != nil && f.Limited && time.Now().UnixMilli() < f.Retry:
+		return refuse(connect.CodeFailedPrecondition, "the CA has asked to wait until %s, and Shoal orders then: %s",
+			time.UnixMilli(f.Retry).UTC().Format(time.RFC3339), f.Message)
+	}
+	return k.propose(ctx, state.ChangeCertificates{Changes: []state.CertificateChange{{Host: host, Renew: true}}})
+}
