@@ -35,7 +35,8 @@ var (
 
 // Same implements reconcile.Comparer.
 func (Target) Same(a, b State) bool {
-	return a.Complete == b.Complete && slices.Equal(a.Ways, b.Ways) && a.Equal(b) && maps.Equal(a.owners, b.owners)
+	return a.Complete == b.Complete && slices.Equal(a.Ways, b.Ways) && a.Equal(b) && maps.Equal(a.owners, b.owners) &&
+		maps.EqualFunc(a.tasks, b.tasks, slices.Equal)
 }
 
 // Diff implements reconcile.Target.

@@ -97,9 +97,14 @@ func (o Relay) String() string {
 // String implements Object.
 func (o Hop) String() string { return fmt.Sprintf("%s at %s%s", o.label(), o.To, fault(o.Fault)) }
 
-// Keeps reports whether a list of Keepers has a node's number.
-func Keeps(keepers string, number int) bool {
-	return slices.Contains(strings.Fields(keepers), strconv.Itoa(number))
+// Numbers returns the numbers of a list of Keepers.
+func Numbers(keepers string) (out []int) {
+	for text := range strings.FieldsSeq(keepers) {
+		if n, err := strconv.Atoi(text); err == nil {
+			out = append(out, n)
+		}
+	}
+	return out
 }
 
 // routable reports whether packets can be sent to a node.
@@ -150,6 +155,14 @@ func (b *builder) witness(relays map[int]spec.Peer) (number int) {
 func (b *builder) floating() {
 	if len(b.v.Addresses) == 0 || len(b.Ways) == 0 {
 		return
+	}
+	b.tasks = map[string][]string{}
+	for _, sb := range b.v.Sandboxes {
+		for _, at := range sb.Attachments {
+			if n := b.nets[at.Network]; n != nil {
+				b.tasks[n.ns] = append(b.tasks[n.ns], sb.Netns)
+			}
+		}
 	}
 	relays, network := b.relays(), b.v.RelayNetwork()
 	witness := b.witness(relays)

@@ -420,8 +420,14 @@ type State struct {
 	owners map[any]objects.Owner // wanted only, of ports
 	lent   map[any]bool          // wanted only, ports for which Lent is true
 
+	tasks map[string][]string // wanted only, see Tasks
+
 	objects.Set[Object]
 }
+
+// Tasks returns the namespaces of this node's tasks on a network, by the network's namespace. A wanted State has
+// them if the cluster has floating addresses.
+func (s State) Tasks(netns string) []string { return s.tasks[netns] }
 
 // Lent reports whether a wanted port is published whatever the host's programs listen at. It may lead to a
 // container of another program: podman, for instance, holds the ports that it publishes itself. Or it is at a

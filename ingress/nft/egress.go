@@ -3,7 +3,6 @@ package nft
 import (
 	"bytes"
 	"errors"
-	"io/fs"
 	"net/netip"
 	"slices"
 	"time"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -180,6 +178,7 @@ func (d *Dataplane) putBound(o ingress.Bound) error {
 	if err != nil {
 		return err
 	}
+	keepers := ingress.Numbers(o.Keepers)
 	err = resetOutgoing(o, func(c nft.Conn) bool {
 		if to := c.Orig.Dst.Addr(); c.Mark == 0 {
 			_, node := direct[string(to.AsSlice())]
@@ -187,7 +186,7 @@ func (d *Dataplane) putBound(o ingress.Bound) error {
 		}
 		// Without a holder, it isn't known yet whether the last one goes on.
 		source, via := c.Reply.Dst.Addr(), int(c.Mark&^spec.MarkKindMask)
-		return o.Addr.IsValid() && source != o.Addr && source != o.Link || o.Keepers != "" && !ingress.Keeps(o.Keepers, via)
+		return o.Addr.IsValid() && source != o.Addr && source != o.Link || o.Keepers != "" && !slices.Contains(keepers, via)
 	})
 	if err == nil {
 		d.settled[o.Key()] = o
@@ -220,15 +219,5 @@ func resetOutgoing(o ingress.Bound, stale func(nft.Conn) bool) error {
 		}
 		return true
 	})
-	if err != nil || len(open) == 0 {
-		return err
-	}
-	err = nl.Do(o.TaskNetns, func() error {
-		_, err := nl.ResetTCPFunc(func(from, to netip.AddrPort) bool { return open[nft.Tuple{Src: from, Dst: to}] })
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) {
-		return nil // the task has ended, or its next segment is refused
-	}
-	return err
+	return errors.Join(err, abort(o.TaskNetns, open))
 }

@@ -167,8 +167,30 @@ func (d *Dataplane) putFloating(o ingress.Floating) error {
 			return err
 		}
 	}
+	for _, number := range ingress.Numbers(o.Keepers) {
+		d.holders[number] = true
+	}
 	d.settled[o.Key()] = o
 	return nil
+}
+
+// resetEntered ends the servers' side of the connections that entered by a holder that has died. The new holder
+// resets their clients, and the servers would wait for these until TCP's keepalive, if they use it.
+func (d *Dataplane) resetEntered(o ingress.Node) error {
+	if !d.holders[o.Number] {
+		return nil
+	}
+	open := map[nft.Tuple]bool{}
+	err := famOf(o).dropFlows(func(c nft.Conn) bool {
+		if c.Mark == nodeMark(o.Number) && c.Proto == unix.IPPROTO_TCP {
+			open[c.Reply] = true
+		}
+		return c.Mark == nodeMark(o.Number)
+	})
+	for _, task := range d.want.Tasks(o.Netns) {
+		err = errors.Join(err, abort(task, open))
+	}
+	return err
 }
 
 // dropPassing deletes the entries of what this node's tasks and programs sent to an address while another node had

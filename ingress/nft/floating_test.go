@@ -300,6 +300,9 @@ func TestHolderDies(t *testing.T) {
 			alive(t, "at first", conns)
 			l.kill(l.nodes[next])
 			ended(t, "after the holder's death", conns)
+			if out := run(t, "ip netns exec %s ss -Htn state established", l.nodes[2].taskNetns()); out != "" {
+				t.Errorf("the replica still has connections:\n%s", out)
+			}
 			for _, ip := range public.Addrs {
 				expect(t, l.client, tcpOf(ip.String()), ip.String(), published, []string{"3"}, clientOf(ip).String())
 				expect(t, l.nodes[2].taskNetns(), tcpOf(ip.String()), clientOf(ip).String(), partner, []string{"partner"}, ip.String())
@@ -373,6 +376,16 @@ func TestEgress(t *testing.T) {
 		}
 		for _, network := range both {
 			expect(t, l.client, network, l.nodes[1].addr.String(), published, []string{"1", "2", "3"}, client.String())
+		}
+		for _, ns := range []string{near, far} {
+			c, err := dial(ns, "udp4", 0, client.String(), partner)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if _, _, err = exchange(c, strings.Repeat("x", 1900)); err != nil {
+				t.Fatalf("a fragmented datagram: %v", err)
+			}
 		}
 		expect(t, free, "tcp4", client.String(), partner, answers, l.nodes[2].addr.String())
 		expect(t, far, "tcp4", l.nodes[2].taskAddr().String(), 80, []string{"3"}, l.nodes[1].taskAddr().String())

@@ -2,7 +2,9 @@ package nft
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"slices"
 
@@ -27,6 +29,21 @@ func (f fam) dropFlows(match func(nft.Conn) bool) error {
 		if match(c) {
 			err = cmp.Or(err, c.Delete())
 		}
+	}
+	return err
+}
+
+// abort ends a task's TCP sockets, given by their local and remote ends.
+func abort(netns string, conns map[nft.Tuple]bool) error {
+	if len(conns) == 0 {
+		return nil
+	}
+	err := nl.Do(netns, func() error {
+		_, err := nl.ResetTCPFunc(func(from, to netip.AddrPort) bool { return conns[nft.Tuple{Src: from, Dst: to}] })
+		return err
+	})
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) {
+		return nil // the task has ended, or has to notice by itself
 	}
 	return err
 }

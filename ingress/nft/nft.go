@@ -68,7 +68,9 @@ type Dataplane struct {
 	addrs    hostAddrs
 	// settled has the floating addresses and bound tasks as they were when their connections were last checked.
 	settled map[any]ingress.Object
-	noRelay bool // the device was absent, and hasn't been wanted since
+	holders map[int]bool  // numbers of the nodes that have served a floating address
+	want    ingress.State // of the last Observe
+	noRelay bool          // the device was absent, and hasn't been wanted since
 	// prompts are the goroutines of promptOrphans. They end with prompting.
 	prompts    sync.WaitGroup
 	prompting  context.Context
@@ -118,7 +120,7 @@ func New(cfg Config) *Dataplane {
 	}
 	return &Dataplane{cfg: cfg, log: cfg.Log, table: ingress.TableName(cfg.Instance),
 		reserved: map[reservation]socket{}, names: map[string]string{}, read: map[string]*reading{},
-		settled: map[any]ingress.Object{}}
+		settled: map[any]ingress.Object{}, holders: map[int]bool{}}
 }
 
 // Close releases the reserved ports. The Dataplane can be used again.
@@ -146,6 +148,7 @@ func (d *Dataplane) do(netns string, fn func() error) error {
 // Observe implements ingress.Dataplane.
 func (d *Dataplane) Observe(ctx context.Context, want ingress.State) (ingress.State, error) {
 	var have ingress.State
+	d.want = want
 	places := map[string]*ingress.State{"": {}}
 	for _, w := range want.Ways {
 		places[w.Netns] = &ingress.State{}
@@ -513,7 +516,11 @@ func (d *Dataplane) put(o ingress.Object) error {
 			return err
 		}
 		o.Fault = ""
-		return hostRules(o).Write()
+		err := hostRules(o).Write()
+		if o.Floating && errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("floating addresses need the kernel modules nft_dup_ipv4, nft_dup_ipv6 and nft_limit: %w", err)
+		}
+		return err
 	case ingress.Localnet:
 		err := nl.SetSysctl(localnetKey(o.Dev), "1")
 		if errors.Is(err, fs.ErrNotExist) {
@@ -600,7 +607,7 @@ func (d *Dataplane) del(o ingress.Object) error {
 		return famOf(o).delTable(ingress.NetnsTable)
 	case ingress.Node:
 		es := nodeElems(o)
-		return errors.Join(delNode(o), famOf(o).remove(ingress.NetnsTable, es...))
+		return errors.Join(d.resetEntered(o), delNode(o), famOf(o).remove(ingress.NetnsTable, es...))
 	case ingress.Entry:
 		return famOf(o).remove(ingress.NetnsTable, entryElem(o))
 	case ingress.Local:

@@ -45,8 +45,9 @@ func (d *Dataplane) promptOrphans(o ingress.Floating) error {
 	}
 	var orphans []nft.Tuple
 	var gone []elem
+	keepers := ingress.Numbers(o.Keepers)
 	for _, e := range all {
-		if c, node, ok := f.parseWitnessed(e.key); ok && c.Dst.Addr() == o.Addr && !ingress.Keeps(o.Keepers, node) {
+		if c, node, ok := f.parseWitnessed(e.key); ok && c.Dst.Addr() == o.Addr && !slices.Contains(keepers, node) {
 			orphans, gone = append(orphans, c), append(gone, e)
 		}
 	}
