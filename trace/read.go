@@ -43,6 +43,9 @@ func Read(ctx context.Context, api *client.Client) (Cluster, error) {
 	if out.Services, err = api.Services(ctx); err != nil {
 		return out, err
 	}
+	if out.Addresses, err = api.Addresses(ctx); err != nil {
+		return out, err
+	}
 	out.Tasks, err = api.Tasks(ctx, &shoalv1.ListTasksRequest{All: true})
 	return out, err
 }

@@ -43,14 +43,15 @@ func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *
 // toNode reports whether a packet is for an address of a node.
 func (c Cluster) toNode(req *shoalv1.TraceRequest) bool {
 	e, _ := c.find(req.Dst)
-	return e.node != nil || e.addr.IsLoopback() && req.Task == ""
+	return e.node != nil || c.floating(req.Dst) != nil || e.addr.IsLoopback() && req.Task == ""
 }
 
 // published returns the service that publishes the port of a packet, and that port; nil: none does.
 func (c Cluster) published(req *shoalv1.TraceRequest) (*shoalv1.Service, *shoalv1.Port) {
 	for _, s := range c.Services {
 		for _, p := range s.Ports {
-			if p.Published == req.DstPort && p.Protocol == req.Protocol && (p.Addr == "" || p.Addr == req.Dst) {
+			if p.Published == req.DstPort && p.Protocol == req.Protocol && (p.Addr == "" || p.Addr == req.Dst) &&
+				(p.Floating == "" || p.Floating == c.floating(req.Dst).GetName()) {
 				return s, p
 			}
 		}

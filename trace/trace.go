@@ -28,6 +28,8 @@ type Cluster struct {
 	Services []*shoalv1.Service
 	Networks []*shoalv1.Network
 	Nodes    []*shoalv1.NodeInfo
+	// Addresses are the floating addresses, with their holders.
+	Addresses []*shoalv1.Address
 	// Walk asks a node, by its ID.
 	Walk func(ctx context.Context, node string, req *shoalv1.TraceRequest) (*shoalv1.TraceResponse, error)
 	// Probe asks a node, by its ID, to probe the path to another one. If it is nil, or fails, a trace
@@ -287,6 +289,13 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 		src.task = owner // it sends from that task's namespace
 	}
 	dst, ok := c.find(name)
+	// The names of services, tasks and nodes come first.
+	if a := c.floating(name); a != nil && dst.svc == nil && dst.task == nil && dst.node == nil {
+		if dst, ok = c.atFloating(a, name, src), true; dst.node == nil {
+			text, hint := unheld(a)
+			return res.no(hint, "lost: %s", text), nil
+		}
+	}
 	if !ok {
 		return res.no("check the name with 'shoal svc ls' and 'shoal ps'; for a host outside of the cluster give its IP address", "%s doesn't resolve: no service, task or node has this name", name), nil
 	}
@@ -473,6 +482,7 @@ const maxLegs = 4
 func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceRequest, dst end, by *balanced) (Path, error) {
 	p := Path{Steps: []Step{}}
 	var came leg
+	task := req.Task
 	for range maxLegs {
 		node := c.nodeName(on)
 		resp, err := c.Walk(ctx, on, req)
@@ -529,6 +539,9 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 				// resp has the port of the program, which is behind a published port.
 				resp.Reason, p.Hint = c.refusal(resp.Src, resp.Dst, resp.DstPort, req.Protocol)
 			}
+			if resp.Reason == NoEgress {
+				resp.Reason, p.Hint = c.noEgress(task, resp.Dst)
+			}
 			p.Verdict = fmt.Sprintf("%s at %s: %s", resp.End, node, resp.Reason)
 			c.explain(&p, node, req, resp)
 			return p, nil
@@ -538,13 +551,14 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 		if resp.Tunnel != nil {
 			to = resp.Tunnel.To
 		}
+		holder := c.holder(c.floating(to))
 		i := slices.IndexFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool {
-			return n.Id != on && (n.Addr == to || n.DataPathAddr == to || encryptedTo(n, to))
+			return n.Id != on && (n == holder || n.Addr == to || n.DataPathAddr == to || encryptedTo(n, to))
 		})
 		if i < 0 {
 			p.To = to
 			if p.Reaches = resp.Tunnel == nil; p.Reaches {
-				p.Verdict = fmt.Sprintf("leaves %s for %s, which is outside of the cluster", node, to)
+				p.Verdict = c.leaves(node, resp)
 				c.astray(&p, node, to)
 			} else {
 				p.Verdict = fmt.Sprintf("dropped: %s sends to %s by VXLAN, which is the address of no node", node, to)

@@ -293,6 +293,7 @@ var reasons = map[string]string{
 	"between-networks": "networks are isolated from each other",
 	"not-a-reply":      "tasks can be reached from outside only by published ports",
 	"policy":           trace.Policy,
+	"egress":           trace.NoEgress,
 	"no-router":        "this machine did not forward between these devices before Shoal was started",
 }
 

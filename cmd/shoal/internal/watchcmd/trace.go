@@ -26,7 +26,7 @@ SOURCE and DESTINATION are tasks, services, nodes or IP addresses. A name stands
 it resolves to at SOURCE, for instance a virtual IP; then each replica is tried. A
 service as SOURCE stands for one replica on each of up to 8 nodes. The protocol is tcp
 (the default), udp, sctp or icmp. Without a PORT, trace doesn't check whether a program
-listens.
+listens. DESTINATION can also be a floating address.
 
 The first line is the result. The others are the steps: each hook and device that the
 packet passes, and the rule that decides there. -o wide also shows rules that only accept.
