@@ -30,6 +30,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Version,
 		checks.Nodes{Gossip: m.g.Snapshot, Client: m.peer.NodesBy}.Check,
 		checks.Ports,
+		checks.FloatingTraffic,
 		m.paths.CheckFar,
 		checks.Names,
 		checks.Services,

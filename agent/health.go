@@ -13,7 +13,7 @@ import (
 // Health answers an outer load balancer that asks whether this node takes
 // connections of a port that is published with mode local:
 //
-//	GET /health/PORT[/PROTOCOL]
+//	GET /health/PORT[/PROTOCOL][?address=NAME]
 //
 // with 200 when a replica here is ready, 503 when none is, 404 when no such
 // port is published. The answer is the data path's own: both are made of the
@@ -33,7 +33,7 @@ func (a *Agent) health(w http.ResponseWriter, r *http.Request) {
 	n, ok := 0, false
 	if m := a.current(); m != nil {
 		if v := m.data.View(); v != nil {
-			n, ok = ingress.Health(v, uint16(port), protocol)
+			n, ok = ingress.HealthAt(v, r.URL.Query().Get("address"), uint16(port), protocol)
 		}
 	}
 	if !ok {

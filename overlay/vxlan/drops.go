@@ -50,7 +50,7 @@ func (d *Dataplane) Drops(ctx context.Context) ([]overlay.Drop, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		tables := []string{overlay.FilterTable, reserved.TablePolicy}
+		tables := []string{overlay.FilterTable, reserved.TablePolicy, reserved.TableIngress}
 		if ns == "" {
 			tables = []string{overlay.HostTable(d.cfg.Instance), overlay.HostTable6(d.cfg.Instance), overlay.MembersTable(d.cfg.Instance), overlay.EncryptedTable(d.cfg.Instance)}
 		}
@@ -76,11 +76,25 @@ func (d *Dataplane) Drops(ctx context.Context) ([]overlay.Drop, error) {
 
 // dropsOf reads one table's counters; within do.
 func dropsOf(ns, name string) ([]overlay.Drop, error) {
-	t, err := nft.Read(nftables.TableFamilyINet, name)
-	if err != nil || t == nil {
-		return nil, err
+	families := []nftables.TableFamily{nftables.TableFamilyINet}
+	if name == reserved.TableIngress {
+		families = []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}
 	}
 	by := map[string]overlay.Drop{}
+	for _, f := range families {
+		t, err := nft.Read(f, name)
+		if err != nil {
+			return nil, err
+		}
+		if t != nil {
+			countDrops(ns, t, by)
+		}
+	}
+	return slices.Collect(maps.Values(by)), nil
+}
+
+// countDrops adds a table's counters to by.
+func countDrops(ns string, t *nft.Table, by map[string]overlay.Drop) {
 	for _, c := range t.Chains {
 		for _, r := range c.Rules {
 			why := r.Reason()
@@ -92,5 +106,4 @@ func dropsOf(ns, name string) ([]overlay.Drop, error) {
 			by[why] = overlay.Drop{Netns: ns, Reason: why, Packets: x.Packets + packets, Bytes: x.Bytes + bytes}
 		}
 	}
-	return slices.Collect(maps.Values(by)), nil
 }

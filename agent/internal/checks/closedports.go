@@ -42,7 +42,11 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 		for _, p := range ports[:min(len(ports), maxPortsOfOne, maxTracedPorts-traced)] {
 			traced++
 			to := cmp.Or(p.Addr, v.Underlay.Addr)
-			if to != v.Underlay.Addr {
+			if p.Floating != "" {
+				if to = heldAddr(v, p.Floating); !to.IsValid() {
+					continue
+				}
+			} else if to != v.Underlay.Addr {
 				continue // its clients come by another device
 			}
 			r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: p.Protocol, Src: client.String(), SrcPort: 40000, Dst: to.String(), DstPort: uint32(p.Published)}, n)
@@ -67,4 +71,15 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 		}
 	}
 	return out
+}
+
+// heldAddr returns the IP address of the underlay's family that a floating address has, if this node holds it.
+func heldAddr(v *spec.View, name string) netip.Addr {
+	a, _ := v.AddressNamed(name)
+	for _, ip := range a.Addrs {
+		if v.Holders[a.ID] == v.Self && ip.Is6() == v.Underlay.Addr.Is6() {
+			return ip
+		}
+	}
+	return netip.Addr{}
 }
