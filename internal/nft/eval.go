@@ -175,6 +175,8 @@ type evaluation struct {
 	regs       [registers]byte
 	to         string // chain of a jump or goto
 	code       int32  // verdict
+
+	picked *KernelRule // has just drawn the number of a slot
 }
 
 func (e *evaluation) tableName() string {
@@ -358,7 +360,7 @@ func (e *evaluation) expr(c *KernelChain, r *KernelRule, name string, data []byt
 		if mod == 0 {
 			return none, errUnknown
 		}
-		e.p.Choices = int(mod)
+		e.p.Choices, e.picked = int(mod), r
 		reg := at(unix.NFTA_NG_DREG)
 		if name == "hash" {
 			reg = at(unix.NFTA_HASH_DREG)
@@ -671,8 +673,24 @@ func (e *evaluation) lookup(c *KernelChain, r *KernelRule, data []byte) (verdict
 	if s.DataType == unix.NFT_DATA_VERDICT {
 		return e.verdict(c, r, found.Verdict, found.Chain)
 	}
+	if e.picked == r { // a backend with a weight has several slots, and is one choice
+		backends := distinctValues(e.named(name))
+		e.p.Choices, e.picked = len(backends), nil
+		e.load(dst, []byte(backends[e.p.Pick%len(backends)]))
+		return none, nil
+	}
 	e.load(dst, found.Val)
 	return none, nil
+}
+
+// distinctValues returns the values of a map, each once, in order.
+func distinctValues(es []Elem) []string {
+	out := make([]string, len(es))
+	for i, x := range es {
+		out[i] = string(x.Val)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // find returns the element that has a key; nil if there is none.
