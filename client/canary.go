@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -97,6 +98,7 @@ func (a *awaitedCanary) look(s *shoalv1.Service, tasks []*shoalv1.Task) (now Con
 			"see 'shoal svc inspect %[1]s'", name)
 	case c.GetState() == spec.CanaryRolledBack:
 		if _, stopping, _, _ := progress(tasks); stopping > 0 {
+			now.Line = fmt.Sprintf("%s: canary rolled back, %d stopping", name, stopping)
 			return now, false, nil
 		}
 		return now, false, fmt.Errorf("service %s: %s", name, c.Message)
@@ -132,7 +134,7 @@ func (a *awaitedCanary) look(s *shoalv1.Service, tasks []*shoalv1.Task) (now Con
 func (a *awaitedCanary) stuck(s *shoalv1.Service, tasks []*shoalv1.Task) error {
 	c := s.Canary
 	if c.GetNew().GetFailures() > a.failures {
-		return fmt.Errorf("%s", oneLine(c.Message))
+		return errors.New(oneLine(c.Message))
 	}
 	if f := WithoutWeights(s); f != nil && len(s.Behind) == 0 {
 		return fmt.Errorf("node %s: %s", f.Node, f.Message)
@@ -188,12 +190,12 @@ func CanaryLine(s *shoalv1.Service) string {
 	if c.Percent != c.Target {
 		line += fmt.Sprintf(" of the %d%% asked for", c.Target)
 	}
-	if c.AutoMs > 0 {
+	if c.AutoMs > 0 && c.State == spec.CanaryRunning {
 		left, step := time.Duration(max(c.AutoMs-c.WatchedMs, 1))*time.Millisecond, 5*time.Second
 		if left > time.Minute {
 			step = time.Minute
 		}
-		line += fmt.Sprintf(", to be compared for up to %s more", (left + step - 1).Truncate(step))
+		line += fmt.Sprintf(", decision within %s", (left + step - 1).Truncate(step))
 	}
 	return line
 }

@@ -197,6 +197,10 @@ func PickTask(all []*shoalv1.Task, ref string) (*shoalv1.Task, error) {
 			if live {
 				best = t
 			}
+		case r == 3 && t.Canary != best.Canary: // a slot's name stands for the old version
+			if best.Canary {
+				best = t
+			}
 		case r == 2:
 			ambiguous = true
 		case t.CreatedMs > best.CreatedMs:

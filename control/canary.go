@@ -49,8 +49,11 @@ func (m *Manager) countsCanaries(node string, reported map[string]*shoalv1.Canar
 	totals := map[string]spec.CanaryCounts{}
 	m.fsm.read(func(s *state.State) {
 		for id, counts := range reported {
-			if _, ok := s.TaskByID(id); ok {
+			switch t, ok := s.TaskByID(id); {
+			case ok && t.Node == node:
 				totals[id] = api.ToCanaryCounts(counts)
+			case ok: // only a task's own node sees its connections
+				totals[id] = spec.CanaryCounts{Requests: counts.GetRequests(), Errors: counts.GetErrors()}
 			}
 		}
 	})
