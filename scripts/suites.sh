@@ -126,7 +126,7 @@ suite_vm-long() {
   SHOAL_TEST_LONG=1 guests vm-long \
     'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork' \
     -- \
-    'integration:TestLimits TestContainersInGuest' \
+    'integration:TestLimits TestContainersInGuest TestCanaryIPVS' \
     'vip/ipvs' \
     "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$" \
     'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$'

@@ -220,6 +220,7 @@ func TestRandomCommands(t *testing.T) {
 				role := rapid.SampledFrom([]string{spec.RoleManager, spec.RoleWorker}).Draw(t, "role")
 				c.apply(Command{UpdateNode: &UpdateNode{Ref: node(t).id, Role: &role}})
 			},
+			"canary": c.randomCanary,
 			"save":   c.save,
 			"anew":   c.anew,
 			"clocks": c.clocks,
@@ -240,6 +241,9 @@ func TestRandomCommands(t *testing.T) {
 			if c.nodes[n.ID] == nil { // a lost manager: what it had is given back with it
 				c.must(Command{RemoveNode: &RemoveNode{Ref: n.ID}})
 			}
+		}
+		for _, v := range c.s.Canaries() {
+			c.must(Command{UpdateService: &UpdateService{Ref: v.ID, Rollback: true}})
 		}
 		for _, v := range c.s.Services() {
 			sp := v.Spec.Clone()

@@ -538,6 +538,7 @@ func (c *cluster) dump() string {
 // must never be.
 func checkInvariants(t tb, s *State) {
 	t.Helper()
+	checkCanaries(t, s)
 	owner := map[string]string{} // network/address → holder
 	count := map[string]int{}
 	give := func(network string, a netip.Addr, holder string) {

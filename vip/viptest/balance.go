@@ -169,7 +169,9 @@ func (l *lab) homes(t *testing.T, what string, clients []netip.Addr, n int) map[
 
 // testPolicies: what the options of a service change.
 func testPolicies(t *testing.T, l *lab) {
-	for name, fn := range map[string]func(*testing.T, *lab){"shares": testShares, "affinity": testAffinity, "changes": testOptions} {
+	for name, fn := range map[string]func(*testing.T, *lab){
+		"shares": testShares, "affinity": testAffinity, "changes": testOptions, "canary": testCanary,
+	} {
 		t.Run(name, func(t *testing.T) { fn(t, l) })
 	}
 }
