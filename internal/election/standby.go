@@ -1,0 +1,79 @@
+package election
+
+import "time"
+
+// By how much a node raises the term when it takes an address.
+const (
+	termAlone     = 1
+	termInCompany = 2
+)
+
+func (e *Election) nextTerm(by uint64) uint64 {
+	e.term += by
+	return e.term
+}
+
+func (e *Election) signOfLife(now time.Time) { e.alive, e.misses = now, 0 }
+
+// watch takes the address if it is offered or free. It reports whether to probe.
+func (e *Election) watch(now time.Time) (probe bool) {
+	if !e.self.Able || !e.speaks {
+		e.misses = 0
+		return false
+	}
+	for _, p := range e.peers {
+		if p.Stage.claims() && p.Successor == e.self.id && p.lively(now) && !e.in.Lagging {
+			p.Successor = ""
+			e.quiet = now
+			e.claim(e.nextTerm(termInCompany))
+			return false
+		}
+	}
+	interval := Tick
+	if e.misses >= slowMisses {
+		interval = silence
+	}
+	if now.Sub(e.alive) < silence || !due(&e.probed, now, interval) {
+		return false
+	}
+	if e.misses == 0 {
+		e.doubted = now
+	}
+	if !e.free(now) {
+		e.misses++
+		return e.cfg.Mode == Link || e.holder != ""
+	}
+	switch {
+	case e.hears(now, lively):
+		e.claim(e.nextTerm(termInCompany))
+	case e.in.Router && e.unheard > askTicks:
+		e.claim(0) // not even the router answers, so the holder is probably well
+	default:
+		e.claim(e.nextTerm(termAlone))
+	}
+	return false
+}
+
+// free reports whether enough probes were unanswered for this node to take the address.
+func (e *Election) free(now time.Time) bool {
+	need, late := linkMisses, 0
+	if e.cfg.Mode != Link {
+		need = machineMisses
+	}
+	for _, p := range e.peers {
+		switch {
+		case p.lively(now) && (p.Stage.claims() || p.Vouches):
+			return false
+		case p.lively(now) && p.rank(&e.self) > 0:
+			need += rankMisses
+		case !p.Stage.claims() && p.compare(e.self.Fitness) > 0:
+			late = fitterMisses
+		}
+	}
+	// A node that is cut off without a replica would take the clients away from a holder that serves them.
+	if !e.hears(now, lively) && e.in.Nodes >= quorumNodes && e.in.Services > 0 && e.in.Replicas == 0 &&
+		now.Sub(e.doubted) < aloneWait {
+		return false
+	}
+	return e.misses >= need+late && !now.Before(e.quiet)
+}
