@@ -178,6 +178,10 @@ const (
 	DevWireGuard = "shw"
 	// DevRelay carries packets for floating addresses between nodes.
 	DevRelay = "shrelay"
+	// DevRouted has the floating addresses that a routing daemon announces. It is a veth pair with DevRoutedEnd,
+	// because not every kernel has dummy devices.
+	DevRouted    = "shroute"
+	DevRoutedEnd = "shroute-end"
 )
 
 // The eBPF programs of package fastpath/tc.
@@ -211,6 +215,15 @@ const (
 	TableFloating = 0x53690000
 	// MetricUnreachable yields to whatever else there is for the same prefix.
 	MetricUnreachable = 1 << 24
+)
+
+// Numbers of floating addresses.
+const (
+	// MetricFloating and 16 bits of a digest of the instance's name mark a floating address. IPv6 has no labels, and
+	// the metric of an address without a route has no effect.
+	MetricFloating uint32 = 0x53680000
+	// EtherElection is the EtherType of the election's messages on a link: IEEE 802's first for local use.
+	EtherElection uint16 = 0x88b5
 )
 
 // Marks of packets to a virtual IP for IPVS, as spec.VIPMarkBase is, where connections aren't
@@ -248,6 +261,10 @@ var Values = []Value{
 	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},
 	{"tc_index", Host, fmt.Sprintf("%#x", IndexBypass), "VXLAN packets that the host bypass learns from"},
 	{"device", Host, DevWireGuard + "*", "WireGuard device for encrypted networks, by generation of keys"},
+	{"device", Host, DevRouted + ", " + DevRoutedEnd,
+		"veth pair with the floating addresses that a routing daemon or a command announces"},
+	{"address metric", Host, MetricFloating, "and a digest of the instance's name: floating addresses"},
+	{"EtherType", Host, fmt.Sprintf("%#x", EtherElection), "messages of the election of a floating address's holder"},
 	{"VNI", Host, fmt.Sprintf("%#x", spec.EncryptedVNI), "and a network's VNI: packets of encrypted networks"},
 	{"address", Host, spec.EncryptedPrefix, "nodes inside of WireGuard"},
 	{"address", Network, ProxyAddr, "source of the proxy's connections to replicas"},
