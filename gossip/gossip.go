@@ -93,6 +93,7 @@ type Gossip struct {
 	key    atomic.Pointer[crypto.Signer]
 	sealer *sealer
 	wall   *wall
+	onNote atomic.Pointer[func([]byte)]
 
 	// publishMu orders the deltas of this node as they are sent.
 	publishMu sync.Mutex

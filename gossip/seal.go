@@ -102,8 +102,8 @@ func newRing(k Keyring) (*ring, error) {
 
 // sealer seals and opens frames of one cluster.
 type sealer struct {
-	packet, stream []byte // additional data, by use
-	ring           atomic.Pointer[ring]
+	packet, stream, note []byte // additional data, by use
+	ring                 atomic.Pointer[ring]
 }
 
 func newSealer(cluster string, k Keyring) (*sealer, error) {
@@ -112,6 +112,7 @@ func newSealer(cluster string, k Keyring) (*sealer, error) {
 		return nil, err
 	}
 	s := &sealer{packet: aad("shoal gossip packet", cluster), stream: aad("shoal gossip stream", cluster)}
+	s.note = aad("shoal note", cluster)
 	s.ring.Store(r)
 	return s, nil
 }

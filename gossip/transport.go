@@ -205,6 +205,9 @@ func (t *tracked) relayPackets() {
 		case <-t.done:
 			return
 		case p := <-t.Transport.PacketCh():
+			if t.wall.g.note(p.Buf) {
+				continue
+			}
 			b := t.wall.packet(p.Buf, p.From)
 			if b == nil {
 				continue
