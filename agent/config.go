@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -129,6 +130,7 @@ type Config struct {
 	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy         policy.Dataplane         // nil: everything is allowed
 	Proxy          ProxyMachine             // zero: the node serves no routes
+	Addresses      AddressMachine           // zero: the node holds no floating address
 	// VIPReason says why VIP was chosen.
 	VIPReason string
 	// OpenProber opens a socket in the named namespace, by which other nodes are
@@ -271,6 +273,9 @@ type Prober = paths.Prober
 
 // ProxyMachine starts the proxy of routes, and opens its way to replicas.
 type ProxyMachine = proxy.Machine
+
+// AddressMachine puts floating addresses on the node, and announces them.
+type AddressMachine = holder.Machine
 
 // NodeHeader is peer's.
 const NodeHeader = peer.NodeHeader

@@ -43,6 +43,7 @@ func (m *member) checks() []doctor.Check {
 		m.encryption.Check,
 		checks.Subnets(cfg.HostRoutes),
 		m.paths.CheckMTU,
+		m.addresses.Check,
 		checks.Resolvers(m.dns.FailedResolvers),
 		m.claims.Check,
 		m.proxy.Check,

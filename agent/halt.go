@@ -18,6 +18,7 @@ func (m *member) halt() {
 	m.log.Info("machine is shutting down; draining and stopping tasks")
 	ctx, cancel := context.WithTimeout(m.ctx, haltTime)
 	defer cancel()
+	m.addresses.Yield(ctx)
 	m.reports.Halt()
 	m.tasks.Halt(ctx)
 }

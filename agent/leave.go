@@ -64,6 +64,7 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 
 // end stops a member and its tasks, and forgets its cluster. a.mu is held.
 func (a *Agent) end(ctx context.Context, m *member) error {
+	m.addresses.Yield(context.WithoutCancel(ctx))
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
 	defer cancel()
 	var errs []error
@@ -83,9 +84,10 @@ func (a *Agent) end(ctx context.Context, m *member) error {
 // depart asks the managers to forget this node. The last manager has nobody to
 // ask and takes the cluster with it.
 func (m *member) depart(ctx context.Context, force bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	const patience = 15 * time.Second
+	listing, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	resp, err := m.client.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	resp, err := m.client.ListNodes(listing, connect.NewRequest(&shoalv1.ListNodesRequest{}))
 	if err != nil {
 		if force {
 			return nil
@@ -110,7 +112,13 @@ func (m *member) depart(ctx context.Context, force bool) error {
 		}
 		return nil
 	}
+	stay := m.addresses.Yield(ctx) // while the other nodes still listen to this one
+	ctx, cancel = context.WithTimeout(ctx, patience)
+	defer cancel()
 	_, err = m.client.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
+	if err != nil {
+		stay()
+	}
 	return err
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
+	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
@@ -89,6 +90,7 @@ type member struct {
 	claims     *claims.Verifier
 	certs      *certs.Keeper
 	paths      *paths.Watcher
+	addresses  *holder.Keeper
 	encryption *encryption.Status
 	tasks      *runner.Tasks
 	taskNode   *tasknode.Node
@@ -197,6 +199,7 @@ func (m *member) start() error {
 	m.run(m.plugins.Run)
 	m.run(m.certs.Run)
 	m.run(m.paths.Run)
+	m.run(m.addresses.Run)
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)
 	return nil

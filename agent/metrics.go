@@ -23,6 +23,7 @@ func (m *member) collectors() []metrics.Collector {
 		metrics.Peer(m.peer.Stats),
 		m.renewal.Collect,
 		m.claims.Collect,
+		m.addresses.Collect,
 		disk.Faults(m.diskFaults).Collect,
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
+	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
@@ -120,6 +121,10 @@ func (m *member) buildNetwork(id identity.Identity) {
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },
+	})
+	m.addresses = holder.New(holder.Config{
+		Machine: m.cfg.Addresses, Node: id.NodeID, Assignment: m.assigned.Get, Notes: m.g, Plane: m.data,
+		Present: paths.Present, Proxy: m.proxy.Serving, Changed: m.reports.Wake, Log: m.log,
 	})
 	m.encryption = encryption.New(encryption.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,

@@ -38,6 +38,7 @@ func (m *member) reported() report.Node {
 			canaries.Report,
 			m.directory.Report,
 			m.paths.Report,
+			m.addresses.Report,
 		},
 		Reported: func(req *shoalv1.ReportRequest, resp *shoalv1.ReportResponse) {
 			m.mover.Changed(resp.VolumesIndex)

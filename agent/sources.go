@@ -45,6 +45,7 @@ func (m sources) Claims() (refused func(spec.Endpoint) bool) {
 func (m sources) Check(v *spec.View) {
 	m.claims.End(v)
 	m.paths.Follow(v)
+	m.addresses.Follow(v)
 }
 
 // Names implements dataplane.Sources.

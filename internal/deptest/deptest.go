@@ -58,6 +58,8 @@ var Rules = []Rule{
 		Why: "only cmd/shoal picks implementations"},
 	{From: "./internal/proxy/server", To: "./...", Allow: []string{"./internal/proxy/wire", "./internal/sleep", "./spec"},
 		Why: "the proxy faces the Internet, and knows only what its agent sends"},
+	{From: "./agent/...", To: "./internal/announce/host", Why: "only cmd/shoal picks implementations"},
+	{From: "./internal/election", To: "./...", Why: "the election is pure: the agent tells it all that it needs"},
 	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},
 
 	// The agent's parts: package agent introduces them to each other.
@@ -88,6 +90,8 @@ var Rules = []Rule{
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
 	{From: "...", To: "github.com/containernetworking/cni/pkg/skel", Except: []string{"./cni"}, Why: "package cni is the plugin"},
 	{From: "...", To: "github.com/moby/moby/client", Except: []string{"./docker/engine"}, Why: "docker/engine is all that asks a Docker Engine"},
+	{From: "...", To: "github.com/mdlayher/packet", Except: []string{"./internal/announce/host"},
+		Why: "only announce/host opens packet sockets"},
 	{From: "...", To: "github.com/moby/ipvs", Except: []string{"./vip/ipvs"}, Why: "vip/ipvs hides moby/ipvs and what it lacks"},
 	{From: "...", To: "github.com/cilium/ebpf", Except: []string{"./fastpath/tc"}, Why: "programs in the kernel are fastpath/tc's"},
 	{From: "...", To: "github.com/vishvananda/netlink", Except: kernel, Why: "only these packages open netlink sockets"},
@@ -102,7 +106,8 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./internal/proxy/slots/nft", "./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel"}
+var kernel = []string{"./internal/proxy/slots/nft", "./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel",
+	"./internal/announce/host"}
 
 // agentShared are the packages below agent/internal that every part may import.
 var agentShared = []string{

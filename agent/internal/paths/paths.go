@@ -78,7 +78,7 @@ func newPaths() *paths { return &paths{peers: map[string]*pathPeer{}} }
 
 // follow sets whom to probe, from a View: nodes that live, answer probes, and have
 // an endpoint on a network that is here. Where a published port leads, that is so on
-// every node.
+// every node. With floating addresses all nodes are probed: a node gives these up if it misses most of the others.
 func (p *paths) follow(v *spec.View) {
 	here := map[string]bool{}
 	for _, n := range v.Networks {
@@ -88,6 +88,11 @@ func (p *paths) follow(v *spec.View) {
 	for i := range v.Endpoints {
 		if e := &v.Endpoints[i]; e.Node != v.Self && here[e.Network] {
 			shares[e.Node] = true
+		}
+	}
+	if len(v.Addresses) > 0 {
+		for _, x := range v.Peers {
+			shares[x.ID] = true
 		}
 	}
 	p.mu.Lock()

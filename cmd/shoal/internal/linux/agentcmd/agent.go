@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -133,6 +134,12 @@ Their sockets would give a task control of the cluster or the node.`,
 			if cfg.ImageTTL < 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--image-ttl %s is negative: use 0 to keep images", cfg.ImageTTL))
 			}
+			if program := cfg.Addresses.Command; program != "" {
+				if cfg.Addresses.Command, err = exec.LookPath(program); err != nil {
+					err = fmt.Errorf("--address-command: %w: give the path of a program, without arguments", err)
+					return cli.UsageError(cmd, err)
+				}
+			}
 			if stopTasks {
 				cfg.GoesDown = func() bool { return true }
 			}
@@ -152,6 +159,9 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringArrayVar(&hidden, "hide", nil, "directory that appears empty to the node's tasks (repeatable)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "name of the node when it joins a cluster (default: the host name); rename it later with 'shoal node update --name'")
 	f.StringVar(&cfg.AdvertiseAddr, "advertise-addr", "", "default for --advertise-addr of 'shoal init' and 'shoal join'")
+	f.StringVar(&cfg.Addresses.Command, "address-command", "",
+		"program that moves a floating address with --announce command to this node; "+
+			"its arguments are the address's name and IP addresses (default: the node holds no such address)")
 	f.StringArrayVar(&engineLabels, "label", nil, "set an engine label, KEY=VALUE, for placement constraints on engine.labels.KEY (repeatable); to set node.labels.KEY, use 'shoal node update --label-add'")
 	f.IntVar(&cfg.ControlPort, "control-port", agent.DefaultControlPort, "TCP port of the control API between nodes")
 	f.IntVar(&cfg.GossipPort, "gossip-port", agent.DefaultGossipPort, "TCP and UDP port for gossip between nodes")

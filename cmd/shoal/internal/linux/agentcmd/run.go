@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/flows/conntrack"
 	"github.com/shoalnet/shoal/ingress"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
+	"github.com/shoalnet/shoal/internal/announce/host"
 	"github.com/shoalnet/shoal/internal/nl"
 	proxyprocess "github.com/shoalnet/shoal/internal/proxy/process"
 	slotsnft "github.com/shoalnet/shoal/internal/proxy/slots/nft"
@@ -76,8 +77,10 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	proxies := proxyprocess.Launcher{RunDir: filepath.Join(runDir, "proxy"), LogDir: filepath.Join(cfg.DataDir, "proxy")}
 	slots := &slotsnft.Kernel{HostTable: ingress.ProxyTableName(cfg.Instance), Notices: notices}
 	cfg.Proxy = agent.ProxyMachine{Launcher: proxies, Kernel: slots}
+	addresses := host.New(cfg.Instance)
+	cfg.Addresses.Kernel, cfg.Addresses.File = addresses, filepath.Join(runDir, "holders.json")
 	cfg.Cleanup = func() error {
-		return errors.Join(proxies.Cleanup(), slots.Cleanup(),
+		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(),
 			closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
