@@ -26,7 +26,7 @@ func FromServiceSpec(s spec.ServiceSpec) swarm.ServiceSpec {
 	if json.Unmarshal([]byte(s.Docker), &posted) != nil {
 		return now // of another version
 	}
-	then, _, err := ToServiceSpec(posted)
+	then, _, err := toServiceSpec(posted)
 	if err != nil {
 		return now
 	}
@@ -37,23 +37,28 @@ func FromServiceSpec(s spec.ServiceSpec) swarm.ServiceSpec {
 // it. What the client left as it was stays as it is in s, with all that Docker has no word
 // for, such as addresses that were asked for. See [ToServiceSpec] for warnings and errors.
 func UpdateServiceSpec(s spec.ServiceSpec, posted swarm.ServiceSpec) (spec.ServiceSpec, []string, error) {
-	want, warnings, err := ToServiceSpec(posted)
+	want, warnings, err := toServiceSpec(posted)
 	if err != nil {
 		return s, nil, err
 	}
-	seen, _, err := ToServiceSpec(FromServiceSpec(s))
+	seen, _, err := toServiceSpec(FromServiceSpec(s))
 	if err != nil {
 		return s, nil, fmt.Errorf("service %s: its current spec: %w", s.Name, err)
+	}
+	routes, err := relabeledRoutes(s, posted.Labels)
+	if err != nil {
+		return s, nil, err
 	}
 	then := s.Docker
 	s.Docker = ""
 	// With insertDefaults clients see what s means in more words: what they post of that is
 	// no change either.
-	filled, _, err := ToServiceSpec(FromServiceSpec(s))
+	filled, _, err := toServiceSpec(FromServiceSpec(s))
 	if err != nil {
 		return s, nil, fmt.Errorf("service %s: its current spec: %w", s.Name, err)
 	}
 	out := merge(s, filled, merge(s, seen, want))
+	out.Routes = routes
 	if out.Docker = then; !same(reflect.ValueOf(shown(out)), reflect.ValueOf(posted)) {
 		out.Docker = Posted(posted)
 	}

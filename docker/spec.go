@@ -44,6 +44,14 @@ const (
 // that ended is started again after 5 s. The warnings say what Shoal does otherwise than
 // asked. The error is [ErrUnsupported] if Shoal lacks what is asked for.
 func ToServiceSpec(in swarm.ServiceSpec) (out spec.ServiceSpec, warnings []string, err error) {
+	if out, warnings, err = toServiceSpec(in); err == nil {
+		out.Routes, err = LabelRoutes(in.Labels)
+	}
+	return out, warnings, err
+}
+
+// toServiceSpec is ToServiceSpec without the routes, which Docker's spec has no field for.
+func toServiceSpec(in swarm.ServiceSpec) (out spec.ServiceSpec, warnings []string, err error) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	t := in.TaskTemplate
 	if t.PluginSpec != nil || t.NetworkAttachmentSpec != nil || t.Runtime != "" && t.Runtime != swarm.RuntimeContainer {

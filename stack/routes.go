@@ -5,15 +5,20 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // routesKey is the key of a service that lists its routes, in the form of --route.
 const routesKey = "x-routes"
 
-// setRoutes reads a service's routes. A secret of the file gets the name that it has in the cluster.
-func setRoutes(in ownSource, out *spec.ServiceSpec) error {
-	out.Routes = nil
+// setRoutes reads a service's routes, from its label and its key. The key's secrets get their names in the cluster.
+func setRoutes(in ownSource, out *spec.ServiceSpec) (err error) {
+	if out.Routes = nil; in.Deploy != nil {
+		if out.Routes, err = docker.LabelRoutes(in.Deploy.Labels); err != nil {
+			return wrong("deploy.labels", "%w", err)
+		}
+	}
 	var items []any
 	switch v := in.Extensions[routesKey].(type) {
 	case nil:
