@@ -123,13 +123,12 @@ func (k *Keeper) needed() bool {
 func (k *Keeper) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if k.needed() {
-			resp, err := k.fetch(ctx)
-			if err != nil {
+			if resp, err := k.fetch(ctx); err == nil {
+				k.take(ctx, resp)
+			} else if k.needed() {
 				k.cfg.Log.Debug("can't get the certificates of routes", "error", err)
 				sleep.For(ctx, k.cfg.Assignment().Patience(fetchRetry))
-				continue
 			}
-			k.take(ctx, resp)
 			continue
 		}
 		if k.cfg.Assignment().Known() && len(k.hosts)+len(k.files.stale) > 0 {

@@ -29,12 +29,12 @@ func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
 		if resp, err := k.cfg.Managers.ListRoutes(ctx, connect.NewRequest(&shoalv1.ListRoutesRequest{})); err == nil {
-			r.Add("certificates", summarize(clusterFindings(resp.Msg.Routes))...)
+			r.Add("https", summarize(clusterFindings(resp.Msg.Routes))...)
 			return
 		}
 	}
 	if k.needed() {
-		r.Add("certificates", summarize(k.ownFindings(time.Now()))...)
+		r.Add("https", summarize(k.ownFindings(time.Now()))...)
 	}
 }
 

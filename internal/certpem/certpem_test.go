@@ -1,0 +1,55 @@
+package certpem
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/certpem/certpemtest"
+)
+
+func TestCheck(t *testing.T) {
+	now := time.Now()
+	good, other := certpemtest.Valid("Shop.org", "*.shop.org"), certpemtest.Valid("other.org")
+	chain, key, file := string(good.Chain), string(good.Key), certpemtest.File
+	for _, c := range []struct{ name, data, host, want string }{
+		{"plain", chain + string(other.Chain) + key, "shop.org", ""},
+		{"key first", key + chain, "a.shop.org", ""},
+		{"from Windows", strings.ReplaceAll("\ufeff"+chain+"\ufeff"+key, "\n", "\r\n"), "*.shop.org", ""},
+		{"no line end", strings.TrimSpace(chain) + key, "shop.org", ""},
+		{"with text", "Bag Attributes\n" + chain + "subject=x\n" + key, "shop.org", ""},
+		{"two labels", chain + key, "a.b.shop.org", "and not for a.b.shop.org"},
+		{"wildcard host", file(other), "*.org", "and not for *.org"},
+		{"no names", file(certpemtest.Valid()), "shop.org", "no subject alternative names"},
+		{"no key", chain, "shop.org", "no private key"},
+		{"no certificate", key, "shop.org", "no certificate"},
+		{"another key", chain + string(other.Key), "shop.org", "no pair"},
+		{"chain first", string(other.Chain) + chain + key, "shop.org", "comes first"},
+		{"passphrase", chain + strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE"), "shop.org", "passphrase"},
+		{"expired", file(certpemtest.SelfSigned(now.Add(-2*time.Hour), now.Add(-time.Hour), "a")), "a", "expired at"},
+		{"early", file(certpemtest.SelfSigned(now.Add(time.Hour), now.Add(2*time.Hour), "a")), "a", "not valid before"},
+	} {
+		split := Split([]byte(c.data))
+		split.Hosts = []string{c.host}
+		if err := Check(split, now); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
+		}
+	}
+}
+
+func FuzzSplit(f *testing.F) {
+	file := certpemtest.File(certpemtest.Valid("a.test"))
+	for _, seed := range []string{file, file[:len(file)/2], file[40:], "-----BEGIN -----BEGIN "} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		c := Split(data)
+		if err := Check(c, time.Now()); err != nil {
+			return
+		}
+		if _, err := Leaf(c.Chain); err != nil || !bytes.Equal(Split(c.Chain).Chain, c.Chain) || Split(c.Chain).Key != nil {
+			t.Errorf("an accepted chain is unusable or has a key: %v", err)
+		}
+	})
+}
