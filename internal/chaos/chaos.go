@@ -23,6 +23,7 @@ package chaos
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -92,6 +93,8 @@ type world struct {
 	caughtUp string
 	marks    int
 	seen     lists // by the last look for a quiet point
+
+	routeCA *x509.CertPool // nil: not read yet
 }
 
 // Run does it. The error is for what kept it from being done, like a lab that does
@@ -127,6 +130,9 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		}
 		w.checkNothingLeft()
 	}()
+	if err := w.openDoor(ctx); err != nil {
+		return w.Report, err
+	}
 	end := time.Now().Add(o.Duration)
 	for r := 1; (o.Rounds == 0 || r <= o.Rounds) && time.Now().Before(end) && ctx.Err() == nil; r++ {
 		w.Rounds = r

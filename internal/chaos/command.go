@@ -114,39 +114,36 @@ func (w *world) command(ctx context.Context) {
 		w.svcCreate(ctx, 1)
 		return
 	}
-	for {
-		kind := w.rng.IntN(100)
-		switch {
-		case kind < 6 && len(m.nets) < 3:
-			w.netCreate(ctx)
-		case kind < 10 && len(m.usable()) > 1:
-			w.netRemove(ctx, pick(w, m.usable()))
-		case kind < 24 && len(m.svcs) < 6:
-			w.svcCreate(ctx, 1)
-		case kind < 28 && len(m.svcs) < 4:
-			w.svcCreate(ctx, 3)
-		case kind < 44 && len(m.sureServices()) > 0:
-			w.svcScale(ctx, pick(w, m.sureServices()))
-		case kind < 60 && len(m.sureServices()) > 0:
-			w.svcUpdate(ctx, pick(w, m.sureServices()))
-		case kind < 67 && len(m.sureServices()) > 1:
-			w.svcRemove(ctx, pick(w, m.sureServices()))
-		case kind < 75 && len(m.tasks) < 4:
-			w.run(ctx)
-		case kind < 79 && len(m.sureTasks()) > 0:
-			w.taskRemove(ctx, pick(w, m.sureTasks()))
-		case kind < 86 && len(m.sureTasks()) > 0:
-			w.taskConnect(ctx, pick(w, m.sureTasks()))
-		case kind < 93:
-			w.nodeAvailability(ctx)
-		case kind < 97:
-			w.nodeRole(ctx)
-		case kind < 100:
-			w.shoal(ctx, "token", "rotate", pick(w, []string{"worker", "manager"}))
-		default:
-			continue
-		}
-		return
+	kind := w.rng.IntN(112)
+	switch {
+	case kind < 6 && len(m.nets) < 3:
+		w.netCreate(ctx)
+	case kind < 10 && len(m.usable()) > 1:
+		w.netRemove(ctx, pick(w, m.usable()))
+	case kind < 24 && len(m.svcs) < 6:
+		w.svcCreate(ctx, 1)
+	case kind < 28 && len(m.svcs) < 4:
+		w.svcCreate(ctx, 3)
+	case kind < 44 && len(m.sureServices()) > 0:
+		w.svcScale(ctx, pick(w, m.sureServices()))
+	case kind < 60 && len(m.sureServices()) > 0:
+		w.svcUpdate(ctx, pick(w, m.sureServices()))
+	case kind < 67 && len(m.sureServices()) > 1:
+		w.svcRemove(ctx, pick(w, m.sureServices()))
+	case kind < 75 && len(m.tasks) < 4:
+		w.run(ctx)
+	case kind < 79 && len(m.sureTasks()) > 0:
+		w.taskRemove(ctx, pick(w, m.sureTasks()))
+	case kind < 86 && len(m.sureTasks()) > 0:
+		w.taskConnect(ctx, pick(w, m.sureTasks()))
+	case kind < 93:
+		w.nodeAvailability(ctx)
+	case kind < 97:
+		w.nodeRole(ctx)
+	case kind < 100:
+		w.shoal(ctx, "token", "rotate", pick(w, []string{"worker", "manager"}))
+	default:
+		w.doorCommand(ctx)
 	}
 }
 
@@ -213,6 +210,9 @@ func (w *world) svcCreate(ctx context.Context, n int) {
 		case 1, 2:
 			s.port = 8000 + w.model.next
 			args = append(args, "--publish", fmt.Sprintf("%d:80", s.port))
+		}
+		if s.replicas%2 == 0 {
+			args = append(args, "--route", name+".test:80")
 		}
 		args = append(args, "--stop-grace-period", "2s", "--", w.whoami())
 		made[name] = s

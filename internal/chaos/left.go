@@ -68,8 +68,12 @@ func (w *world) removeAll(ctx context.Context) error {
 	if len(rest) > 0 {
 		return fmt.Errorf("still there: %v", rest)
 	}
+	w.shoalOn(ctx, node, "address", "rm", "front") // refused after the first time
 	var errs []error
 	for _, n := range w.lab.NodeList {
+		if out, err := w.lab.Run(ctx, n.Name, "ip", "-o", "address", "show", "to", front.String()); out != "" {
+			errs = append(errs, fmt.Errorf("%s has the floating address: %s %v", n.Name, out, orNothing(err)))
+		}
 		for _, kind := range []string{"-task-", "-net-"} {
 			names, err := nl.List(n.Netns + kind)
 			if err != nil || len(names) > 0 {

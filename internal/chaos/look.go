@@ -27,7 +27,9 @@ type (
 			Replicas     int
 			EndpointMode string `json:"endpoint_mode"`
 			Networks     []onNet
+			Routes       []struct{ Host string }
 		}
+		Canary  struct{ State string }
 		Ports   []struct{ Published int }
 		VIPs    []onNet
 		Running int

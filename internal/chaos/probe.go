@@ -149,8 +149,8 @@ func (f *findings) err() error {
 }
 
 // balanced asks one address again and again, and wants each of some servers to
-// answer, nobody else, and every request to be answered.
-func (f *findings) balanced(ctx context.Context, what, ns string, to netip.AddrPort, hosts []string) {
+// answer, nobody else, and every request to be answered. Without each, some of them will do.
+func (f *findings) balanced(ctx context.Context, what, ns string, to netip.AddrPort, hosts []string, each bool) {
 	if f.enough() {
 		return
 	}
@@ -174,7 +174,9 @@ func (f *findings) balanced(ctx context.Context, what, ns string, to netip.AddrP
 		}
 		seen[h]++
 	}
-	if got := slices.Sorted(maps.Keys(seen)); !slices.Equal(got, hosts) {
+	got := slices.Sorted(maps.Keys(seen))
+	stranger := slices.ContainsFunc(got, func(h string) bool { return !slices.Contains(hosts, h) })
+	if stranger || each && len(got) < len(hosts) {
 		f.add(what, "%d requests went to %v, want each of %v", tries, got, hosts)
 	}
 }
@@ -258,7 +260,8 @@ func (w *world) probeFrom(ctx context.Context, f *findings, n, ns string, c task
 				continue
 			}
 			f.named(ctx, n, ns, s.Spec.Name+"."+net, []string{vip})
-			f.balanced(ctx, fmt.Sprintf("%s: VIP %s of %s on %s", n, vip, s.Spec.Name, net), ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80), hosts)
+			what := fmt.Sprintf("%s: VIP %s of %s on %s", n, vip, s.Spec.Name, net)
+			f.balanced(ctx, what, ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80), hosts, !s.hasCanary())
 		}
 	}
 	for _, t := range running[""] {
@@ -306,9 +309,11 @@ func (w *world) probeOutside(ctx context.Context, f *findings, l lists, nodes []
 		for _, p := range s.Ports {
 			for _, n := range w.lab.NodeList {
 				if slices.Contains(nodes, n.Name) {
-					f.balanced(ctx, fmt.Sprintf("port %d of %s at %s", p.Published, s.Spec.Name, n.Name), ns, netip.AddrPortFrom(n.Addr, uint16(p.Published)), hosts)
+					what := fmt.Sprintf("port %d of %s at %s", p.Published, s.Spec.Name, n.Name)
+					f.balanced(ctx, what, ns, netip.AddrPortFrom(n.Addr, uint16(p.Published)), hosts, !s.hasCanary())
 				}
 			}
 		}
+		w.probeDoor(ctx, f, s, hosts)
 	}
 }

@@ -71,6 +71,9 @@ func (w *world) quiet(ctx context.Context) error {
 	if err := w.checkNodes(l.nodes); err != nil {
 		return err
 	}
+	if err := w.endCanaries(ctx, l); err != nil {
+		return err
+	}
 	if err := w.checkObjects(l); err != nil {
 		return err
 	}
@@ -94,6 +97,9 @@ func (w *world) quiet(ctx context.Context) error {
 		}
 	}
 	if err := w.probe(ctx, l, sorted(w.model.nodes), 20).err(); err != nil {
+		return err
+	}
+	if err := w.checkHolder(ctx); err != nil {
 		return err
 	}
 	return w.checkDoctors(ctx)
