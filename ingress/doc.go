@@ -55,8 +55,8 @@
 // static rules on every node, and elements that follow View.Holders and View.Former ([Floating]):
 //
 //   - The holder and the former holders are a chain. Each hands the packets of connections that it doesn't
-//     know to the next, by the [Relay], and the last one resets them. All other nodes point at the head. So a node
-//     has the right rule before it takes the address, and so have nodes that get an egress's replies by ECMP.
+//     know to the next, by the [Relay], and the last one resets them. Packets from outside begin at the head. So a
+//     node has the right rule before it takes the address, and so have nodes that get an egress's replies by ECMP.
 //   - A former holder takes packets without having the address, by a mark and a routing table of its own.
 //   - Each node copies a segment of each connection to its witness, whose rules note it in a set. When the node
 //     leaves the chain, the witness prompts the clients to send a segment, which the holder resets.

@@ -20,8 +20,9 @@ type Floating struct {
 	Addr netip.Addr
 	// Serves is set on the holder and the former holders. They take packets even without the address.
 	Serves bool
-	// Next is the number of the node that gets the packets of connections that are unknown here; 0: they are reset.
-	Next int
+	// First and Next are the numbers of the nodes that get the packets of connections that are unknown here; 0: they
+	// are reset. First gets those from clients, and Next those that another node has handed on.
+	First, Next int
 	// Witness is the number of the node that remembers this node's connections; 0: there is none.
 	Witness int
 	// Keepers lists the numbers of the nodes whose connections can go on, the holder first; empty: there is no holder.
@@ -85,8 +86,8 @@ func (o Hop) label() string {
 
 // String implements Object.
 func (o Floating) String() string {
-	return fmt.Sprintf("%s, served %t, next node %d, witness %d, kept by [%s]%s",
-		o.label(), o.Serves, o.Next, o.Witness, o.Keepers, fault(o.Fault))
+	return fmt.Sprintf("%s, served %t, first node %d, next %d, witness %d, kept by [%s]%s",
+		o.label(), o.Serves, o.First, o.Next, o.Witness, o.Keepers, fault(o.Fault))
 }
 
 // String implements Object.
@@ -185,9 +186,12 @@ func (b *builder) floating() {
 		chain, held := b.holders(a.ID)
 		at := slices.Index(chain, b.self.Number)
 		o := Floating{Serves: at >= 0, Witness: hop(witness, true)}
-		// Other nodes point at the head of the chain. So the next holder has the right rule already.
-		if at+1 < len(chain) {
+		if o.Serves && at+1 < len(chain) {
 			o.Next = hop(chain[at+1], false)
+		}
+		// All other nodes point at the head of the chain. So the next holder has the right rule already.
+		if o.First = o.Next; at != 0 && len(chain) > 0 {
+			o.First = hop(chain[0], false)
 		}
 		if held {
 			o.Keepers = joinNumbers(b.keepers(a, chain))

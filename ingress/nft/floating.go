@@ -27,6 +27,7 @@ func floatingElems(o ingress.Floating) (there, gone []elem) {
 	}
 	add(true, elem{set: setFloating, key: k})
 	add(o.Serves, elem{set: setServed, key: k})
+	add(o.First != 0, elem{set: mapFirst, key: k, val: f.gateway(o.First, false).AsSlice()})
 	add(o.Next != 0, elem{set: mapNext, key: k, val: f.gateway(o.Next, false).AsSlice()})
 	add(o.Witness != 0, elem{set: mapWitness, key: k, val: f.gateway(o.Witness, true).AsSlice()})
 	return there, gone
@@ -34,7 +35,7 @@ func floatingElems(o ingress.Floating) (there, gone []elem) {
 
 // observeFloating reads the elements of floating addresses in the host's table.
 func observeFloating(f fam, t *nft.Table, want ingress.State, have *ingress.State) error {
-	sets, err := f.readSets(t, setFloating, setServed, mapNext, mapWitness)
+	sets, err := f.readSets(t, setFloating, setServed, mapFirst, mapNext, mapWitness)
 	if err != nil {
 		return err
 	}

@@ -267,6 +267,13 @@ func TestHandover(t *testing.T) {
 		}
 		l.nodes[1].announce()
 		old = append(old, connect()...)
+		// A node may take the address before its View says so, also a former holder.
+		for _, n := range []*node{l.nodes[0], l.nodes[2]} {
+			n.has("add")
+			n.announce()
+			alive(t, "ahead of the View of "+n.String(), old)
+			n.has("del")
+		}
 		l.hold(l.nodes[2])
 		alive(t, "after two moves", old)
 
@@ -460,7 +467,7 @@ func TestFloatingRepairs(t *testing.T) {
 		host + "ip addr flush dev " + dev, host + "ip -6 route flush dev " + dev, host + "ip neigh flush nud all dev " + dev,
 		host + "bridge fdb del 02:53:68:00:00:01 dev " + dev, host + "sysctl -w net.ipv4.conf." + dev + ".rp_filter=1",
 		host + "ip rule del priority 990", host + "ip -6 route flush table 0x53690000",
-		host + "nft flush map" + table + mapNext, host + "nft flush map" + table + mapAliases,
+		host + "nft flush map" + table + mapFirst, host + "nft flush map" + table + mapAliases,
 		host + "nft add element" + table + setServed + " { 192.0.2.50 }", host + "nft flush chain" + table + chainCopy,
 		inside + "flush set ip shoal-ingress " + setBound, inside + "flush map ip6 shoal-ingress " + mapVia,
 		inside + "flush map ip shoal-ingress " + mapLinks, inside + "flush set ip shoal-ingress " + setExits,

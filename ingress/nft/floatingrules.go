@@ -19,7 +19,8 @@ import (
 const (
 	setFloating  = "floating"
 	setServed    = "floating-served"
-	mapNext      = "floating-next"    // to the gateway of a Hop
+	mapFirst     = "floating-first"   // to the gateway of a Hop
+	mapNext      = "floating-next"    // the same
 	mapWitness   = "floating-witness" // the same
 	setCopied    = "copied"           // connections that the witness has heard of lately
 	setWitnessed = "witnessed"        // connections of other nodes
@@ -159,7 +160,7 @@ func addFloating(rs *nft.Ruleset, o ingress.HostTable) {
 	rs.Sets = append(rs.Sets,
 		nft.Set{Name: setFloating, Key: *f.addr()}, nft.Set{Name: setServed, Key: *f.addr()},
 		nft.Set{Name: mapNext, Key: *f.addr(), Data: f.addr()}, nft.Set{Name: mapWitness, Key: *f.addr(), Data: f.addr()},
-		nft.Set{Name: mapAliases, Key: *f.addr(), Data: f.addr()},
+		nft.Set{Name: mapFirst, Key: *f.addr(), Data: f.addr()}, nft.Set{Name: mapAliases, Key: *f.addr(), Data: f.addr()},
 		f.flowSet(setCopied, copyEvery), f.flowSet(setWitnessed, witnessedFor, nftables.TypeEtherAddr))
 	// Answers of other protocols than TCP look like new connections. They are what no published port takes.
 	var answers []nft.Rule
@@ -209,8 +210,9 @@ func (f fam) unknownRules() []nft.Rule {
 		ttl.Offset = ip6Hops
 	}
 	return []nft.Rule{
-		r(nft.IIF(ingress.RelayDev), nft.Of(nft.LoadDst(bool(f), 1)), nft.NotIn(setServed), nft.Return),
-		r(nft.Of(ttl, compare(expr.CmpOpGt, 1)), f.dupTo(mapNext), nft.Drop),
+		r(nft.Of(ttl, compare(expr.CmpOpLte, 1)), nft.Return),
+		r(nft.IIFNot(ingress.RelayDev), f.dupTo(mapFirst), nft.Drop),
+		r(nft.IIF(ingress.RelayDev), f.dupTo(mapNext), nft.Drop),
 	}
 }
 
