@@ -35,12 +35,13 @@ func (s site) withCanaryService(replicas int, flags string) canarySite {
 	}}
 }
 
-// shares returns an error unless a version gets a percentage of 60 connections on each way. Balancers take turns, and
-// the tests' shares have cycles that divide 60, so the count is exact.
+// shares returns an error unless a version gets a percentage of 60 connections on each way. Balancers take turns, so
+// the count is off only by what a change of the replicas makes them skip.
 func (s canarySite) shares(version string, percent int) error {
 	s.Helper()
 	for i, way := range s.ways {
-		if l := s.ask(i == 0, "c", "-n", "60", way.url); l.Failed > 0 || l.Hosts[version] != percent*60/100 {
+		l := s.ask(i == 0, "c", "-n", "60", way.url)
+		if off := l.Hosts[version] - percent*60/100; l.Failed > 0 || max(off, -off) > min(3, 100-percent) {
 			return fmt.Errorf("%s: want %d%% at %s, got %v; failed: %v", way.name, percent, version, l.Hosts, l.Errors)
 		}
 	}
@@ -293,4 +294,37 @@ func TestCanaryInStack(t *testing.T) {
 	f.write(`services: {db: {<<: *web, volumes: ["data:/data"], deploy: {x-shoal: {canary: 5%%}}}}
 volumes: {data: {}}`)
 	f.refused("", "writes to a volume")
+}
+
+// TestCanaryOnRoutes: the share holds for the requests of one kept connection, and status codes decide.
+func TestCanaryOnRoutes(t *testing.T) {
+	long(t)
+	s := shared(t).withCanaryService(3, "--route http://web.example.com:80")
+	route := ipvsRoute{name: "route", client: s.ways[1].client, url: "http://" + s.addrOf("node3") + "/"}
+	kept := []string{"-keepalive", "-host", "web.example.com"}
+	ask := func() load { return s.outsideLoad(slices.Concat(kept, []string{"-n", "100", route.url})...) }
+	during := func(fn func()) load {
+		stop := s.startLoad(route, slices.Concat(kept, []string{"-rate", "50"})...)
+		fn()
+		return s.parseLoad(stop())
+	}
+	s.ok("node1", "shoal svc update --canary 7%% --hostname v2 web")
+	if l := ask(); l.Failed > 0 || l.Hosts["v2"] < 6 || l.Hosts["v2"] > 8 {
+		t.Errorf("want 7%% at v2, got %v; failed: %v", l.Hosts, l.Errors)
+	}
+	l := during(func() {
+		s.ok("node1", "shoal svc update --canary 50%% web")
+		s.ok("node1", "shoal svc rollback web")
+		s.promotes("--canary 30% --canary-auto 8s --hostname v3 web", "requests failed with the new version (0.0%)")
+	})
+	if l.Failed > 0 {
+		t.Errorf("%d of %d requests failed: %v", l.Failed, l.Requests, l.Errors)
+	}
+	during(func() {
+		s.fails("node1", "requests failed with the new version (100.0%)",
+			"shoal svc update -q --canary-auto 1h --hostname v4 web -- %s/whoami -status 500", bin)
+	})
+	if l := ask(); l.Hosts["v3"] != 100 {
+		t.Errorf("after the rollback: %v; failed: %v", l.Hosts, l.Errors)
+	}
 }

@@ -51,6 +51,8 @@ type Result struct {
 
 const maxRequests = 1_000_000
 
+var hostHeader = flag.String("host", "", "Host header of HTTP requests (default: the URL's host)")
+
 func main() {
 	n := flag.Int("n", 0, "requests (0: as many as -for allows)")
 	rate := flag.Float64("rate", 0, "requests a second, begun on time whatever the others do (0: one after another)")
@@ -161,6 +163,7 @@ func asker(u *url.URL, keep bool) (func(context.Context) (answer, error), error)
 			if err != nil {
 				return a, err
 			}
+			req.Host = *hostHeader
 			resp, err := client.Do(req)
 			if err != nil {
 				return a, err

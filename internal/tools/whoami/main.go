@@ -31,6 +31,8 @@ type answer struct {
 	Path   string `json:"path,omitempty"`
 }
 
+var status = flag.Int("status", http.StatusOK, "status code of HTTP answers, to play a broken version")
+
 func main() {
 	httpAddr := flag.String("http", ":80", "HTTP address; empty: none")
 	udpAddr := flag.String("udp", ":9000", "UDP address; empty: none")
@@ -100,6 +102,7 @@ func run(httpAddr, udpAddr, tcpAddr string) error {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(*status)
 		_ = json.NewEncoder(w).Encode(answer{Host: host, Server: local.String(), Client: r.RemoteAddr, Path: r.URL.Path})
 	})}
 	mux := http.NewServeMux()
