@@ -20,6 +20,7 @@ type watch struct {
 	round    uint64
 	progress spec.CanaryProgress
 	unstored time.Duration
+	ready    bool // it had its share and a running replica at the last step
 }
 
 // Step adds the time that has passed and the counts of a [Tally] to all active canaries. It returns the commands that
@@ -60,9 +61,13 @@ func (x *watch) step(s *state.State, v spec.Service, passed time.Duration, count
 		}
 	}
 	if c.Auto > 0 && replicas.Desired > 0 {
-		if c.State == spec.CanaryRunning && replicas.Running > 0 {
-			p.Watched, p.Unready = p.Watched+passed, 0
-		} else if replicas.Preparing == 0 {
+		was := x.ready
+		switch x.ready = c.State == spec.CanaryRunning && replicas.Running > 0; {
+		case x.ready && was:
+			p.Watched += passed
+		case x.ready:
+			p.Unready = 0
+		case replicas.Preparing == 0:
 			p.Unready += passed
 		}
 		cmd.Verdict, cmd.Reason = Judge(Case{CanaryProgress: *p, Auto: c.Auto, Start: c.Spec.ListenWithin(),
