@@ -256,8 +256,8 @@ func (s *State) promote(v *service, reason string, now int64) error {
 		if c != nil {
 			return failf(ErrInvalid, "service %s has no canary any more: %s", v.Spec.Name, c.Message)
 		}
-		return failf(ErrInvalid, "service %s has no canary: begin one with 'shoal svc update --canary 10%% --image IMAGE %[1]s'",
-			v.Spec.Name)
+		return failf(ErrInvalid, "service %s has no canary: "+
+			"begin one with 'shoal svc update --canary 10%% --image IMAGE %[1]s'", v.Spec.Name)
 	}
 	if r := s.canaryReplicas(v); r.Running == 0 && r.Desired > 0 {
 		return failf(ErrInvalid, "service %s: no replica of the canary runs: see 'shoal svc ps %[1]s', "+

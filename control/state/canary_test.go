@@ -221,7 +221,8 @@ func TestUpdatesDuringCanary(t *testing.T) {
 	}
 	c.settle()
 	c.wantVersions(id, map[string]int{"V=3": 2})
-	if sp := c.s.services[id].Spec; fmt.Sprint(sp.Labels) != "map[new:y v:2]" || len(sp.Ports) != 1 || len(sp.Networks) != 2 {
+	sp := c.s.services[id].Spec
+	if fmt.Sprint(sp.Labels) != "map[new:y v:2]" || len(sp.Ports) != 1 || len(sp.Networks) != 2 {
 		t.Errorf("after the promotion: %+v", sp)
 	}
 }
@@ -316,7 +317,8 @@ func TestCanaryJudged(t *testing.T) {
 	verdict.Progress.Watched = time.Minute
 	c.s.TakeEvents()
 	c.must(Command{JudgeCanary: verdict})
-	if !slices.ContainsFunc(c.s.TakeEvents(), func(e Event) bool { return e.Attributes["message"] == "canary promoted: why" }) {
+	tells := func(e Event) bool { return e.Attributes["message"] == "canary promoted: why" }
+	if !slices.ContainsFunc(c.s.TakeEvents(), tells) {
 		t.Error("no event has the reason")
 	}
 	c.settle()
@@ -326,10 +328,13 @@ func TestCanaryJudged(t *testing.T) {
 // TestCanaryKeepsItsSecret: a secret that only the new version has is in use, even while no task has it.
 func TestCanaryKeepsItsSecret(t *testing.T) {
 	c, id := updateCluster(t, 1, 1, nil)
-	c.must(Command{CreateBlob: &CreateBlob{Blob: spec.Blob{ID: c.id("blob"), Kind: spec.KindSecret, Name: "key", Data: []byte("1")}}})
+	key := func(data string) spec.Blob {
+		return spec.Blob{ID: c.id("blob"), Kind: spec.KindSecret, Name: "key", Data: []byte(data)}
+	}
+	c.must(Command{CreateBlob: &CreateBlob{Blob: key("1")}})
 	c.canary(id, 10, func(sp *spec.ServiceSpec) { sp.Task.Secrets = []spec.BlobRef{{Name: "key"}} })
-	refusedWith(t, c.apply(Command{RemoveBlob: &RemoveBlob{Kind: spec.KindSecret, Ref: "key"}}).Err, "in use by service web")
-	c.must(Command{ReplaceBlob: &ReplaceBlob{Blob: spec.Blob{ID: c.id("blob"), Kind: spec.KindSecret, Name: "key", Data: []byte("2")}}})
+	refusedWith(t, c.apply(Command{RemoveBlob: &RemoveBlob{Kind: spec.KindSecret, Ref: "key"}}).Err, "by service web")
+	c.must(Command{ReplaceBlob: &ReplaceBlob{Blob: key("2")}})
 	if c.s.blobs[c.s.services[id].Canary.Spec.Task.Secrets[0].ID] == nil {
 		t.Error("the canary's version of the secret is gone")
 	}

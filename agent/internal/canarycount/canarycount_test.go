@@ -32,7 +32,8 @@ func TestReport(t *testing.T) {
 		},
 	}
 	k := &kernel{}
-	c := Counter{Assignment: func() *assignment.Assignment { return a }, View: func() *spec.View { return view }, Kernel: k,
+	c := Counter{Assignment: func() *assignment.Assignment { return a }, View: func() *spec.View { return view },
+		Kernel: k,
 		Proxy: func() map[string]struct{ Requests, Errors uint64 } {
 			return map[string]struct{ Requests, Errors uint64 }{"here": {5, 4}, "other": {9, 9}}
 		}}
