@@ -135,6 +135,13 @@ func TestRouteCertificates(t *testing.T) {
 		}
 		return nil
 	})
+	s.ok("node1", "shoal route config --constraint node.name==none")
+	s.eventually(slow(30*time.Second), func() error {
+		if r := s.on("node2", "shoal", "doctor"); !strings.Contains(r.out, "no route is served") {
+			return fmt.Errorf("doctor says: %s", r.out)
+		}
+		return nil
+	})
 }
 
 // TestRouteCertificatesUnderFaults orders while the CA is down, limits or forgets the cluster, and while managers die.

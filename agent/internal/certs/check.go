@@ -3,6 +3,7 @@ package certs
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -19,11 +20,16 @@ const (
 	maxFindings = 10
 )
 
-// Check reports hosts whose certificates are missing, expire or have expired.
+// Check reports hosts whose certificates are missing, expire or have expired, and routes that no node serves.
 // Without the leader's list, as on a worker, it checks the node's own certificates.
 func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
-	if !hasRoutes(k.cfg.Assignment()) {
+	a := k.cfg.Assignment()
+	if !hasRoutes(a) {
 		return
+	}
+	if !slices.ContainsFunc(a.Nodes, func(n spec.Node) bool { return n.Status == spec.NodeReady && a.Proxy.RunsOn(n) }) {
+		r.Add("routes", doctor.Error("no ready node matches the proxy's constraints, so no route is served",
+			"label a node, or change the constraints with 'shoal route config --constraint'"))
 	}
 	if n.Cluster().HasAll {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)

@@ -27,6 +27,7 @@ const (
 type proxyNode struct {
 	since        uint64    // it has the certificates of this index
 	servingSince time.Time // zero: its proxy doesn't serve
+	called       time.Time
 }
 
 // ReadyProxies returns the proxy's nodes that aren't down, by name.
@@ -71,7 +72,7 @@ func mayHaveKeys(st *state.State, node string) error {
 func (k *Keeper) Changes(
 	ctx context.Context, req *shoalv1.ProxyCertificatesRequest,
 ) (*shoalv1.ProxyCertificatesResponse, error) {
-	wait, node := pollWaitStarting, proxyNode{since: req.Since}
+	wait, node := pollWaitStarting, proxyNode{since: req.Since, called: time.Now()}
 	k.mu.Lock()
 	if req.Serving {
 		if wait, node.servingSince = pollWait, k.nodes[req.Node].servingSince; node.servingSince.IsZero() {
@@ -86,10 +87,20 @@ func (k *Keeper) Changes(
 	}
 	select {
 	case <-ctx.Done():
+		k.forget(req.Node, node)
 	case <-changed:
 	case <-time.After(wait):
 	}
 	return k.changes(req)
+}
+
+// forget drops what a node said in a call that it has ended, unless it has called again. It may have stopped its proxy.
+func (k *Keeper) forget(id string, said proxyNode) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.nodes[id] == said {
+		delete(k.nodes, id)
+	}
 }
 
 func (k *Keeper) changes(req *shoalv1.ProxyCertificatesRequest) (resp *shoalv1.ProxyCertificatesResponse, err error) {
