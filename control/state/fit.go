@@ -78,7 +78,6 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	sp.Update, sp.Rollback, sp.ForceUpdate, sp.Constraints, sp.Platforms, sp.Docker = nil, nil, 0, nil, nil, ""
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
 	sp.OnMissingVolume = ""
-	sp.Routes = nil // only the proxy's nodes need to know them
 	level, _ := NeedOf(sp)
 	if s.level >= 5 && sp.Task.MountTemplates() {
 		level = max(level, 5) // older nodes take templates of bind mounts as they are
