@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Nodes renew theirs by themselves long before: 'shoal doctor' on that node says what keeps it from that."
+      - alert: ShoalRouteCertificates
+        expr: max by (state) (shoal_cluster_certificates{state!="valid"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificates of {{ $value }} hosts are {{ $labels.state }}"
+          description: "'shoal route ls' names the hosts and the reasons."
       - alert: ShoalGossipRefused
         expr: sum by (instance, reason) (rate(shoal_gossip_refused_total[5m])) > 10
         for: 10m

@@ -92,6 +92,7 @@ tests:
     input_series:
       - {series: 'shoal_raft_leader{instance="n1"}', values: '1x800'}
       - {series: 'shoal_certificate_not_after_timestamp_seconds{instance="n1"}', values: '777600x800'}
+      - {series: 'shoal_cluster_certificates{instance="n1", state="expiring"}', values: '1x800'}
       - {series: 'shoal_build_info{instance="n1", version="1"}', values: '1x800'}
       - {series: 'shoal_build_info{instance="n2", version="2"}', values: '1x800'}
     promql_expr_test:
@@ -99,4 +100,5 @@ tests:
         eval_time: 26h
         exp_samples:
           - {labels: '{alertname="ShoalCertificateEnds"}', value: 1}
+          - {labels: '{alertname="ShoalRouteCertificates"}', value: 1}
           - {labels: '{alertname="ShoalVersionsDiffer"}', value: 1}
