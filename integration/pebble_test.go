@@ -77,7 +77,8 @@ func (s site) pebble(node int, validity time.Duration) *pebble {
 	p.start()
 
 	var ln net.Listener
-	if err := nl.Do(s.underlayNetns(), func() (err error) { ln, err = net.Listen("tcp", pebbleFront); return err }); err != nil {
+	err := nl.Do(s.underlayNetns(), func() (err error) { ln, err = net.Listen("tcp", pebbleFront); return err })
+	if err != nil {
 		s.Fatal(err)
 	}
 	quiet := log.New(io.Discard, "", 0)
@@ -145,7 +146,10 @@ func (p *pebble) get(url string) (string, error) {
 // root returns the PEM certificate that signs what pebble issues.
 func (p *pebble) root() (root string) {
 	p.Helper()
-	p.eventually(slow(time.Minute), func() (err error) { root, err = p.get("https://127.0.0.1:15000/roots/0"); return err })
+	p.eventually(slow(time.Minute), func() (err error) {
+		root, err = p.get("https://127.0.0.1:15000/roots/0")
+		return err
+	})
 	return root
 }
 

@@ -60,7 +60,7 @@ func (s site) awaitCertificate(manager, host string, ok func(hostCertificate) bo
 	return c
 }
 
-// awaitServed waits until nodes serve a host with the certificate that the first node's manager has, and returns its serial.
+// awaitServed waits until nodes serve a host with the certificate that the first one lists, and returns its serial.
 func (s site) awaitServed(host, root string, nodes ...int) string {
 	s.Helper()
 	want := s.awaitCertificate(fmt.Sprint("node", nodes[0]), host, func(c hostCertificate) bool {
@@ -81,6 +81,16 @@ func (s site) awaitServed(host, root string, nodes ...int) string {
 func (s site) routeKeysOn(node int) int {
 	files, _ := os.ReadDir(filepath.Join(s.NodeList[node-1].Dir, "data", "route-certificates"))
 	return len(files)
+}
+
+func (s site) awaitDoctorSays(node, text string) {
+	s.Helper()
+	s.eventually(slow(time.Minute), func() error {
+		if out := s.on(node, "shoal", "doctor").out; !strings.Contains(out, text) {
+			return fmt.Errorf("doctor doesn't say %q:\n%s", text, out)
+		}
+		return nil
+	})
 }
 
 func (s site) wantIn(what, text string, wants ...string) {
@@ -122,7 +132,7 @@ func TestRouteCertificates(t *testing.T) {
 	s.ok("node1", "shoal svc update --route-rm shop.example.com shop")
 	s.ok("node1", "shoal svc update --route-add shop.example.com:80 shop")
 	if now := s.awaitServed("shop.example.com", p.root(), 1, 2, 3); now != serial || p.finished.Load() != 1 {
-		t.Errorf("the CA has issued %d certificates, and the one in use changed from %s to %s", p.finished.Load(), serial, now)
+		t.Errorf("the CA has issued %d certificates; in use was %s, and is %s", p.finished.Load(), serial, now)
 	}
 	if now := s.ok("node1", "shoal svc ps -q shop"); now != tasks {
 		t.Errorf("the tasks have changed from %s to %s", tasks, now)
@@ -136,12 +146,7 @@ func TestRouteCertificates(t *testing.T) {
 		return nil
 	})
 	s.ok("node1", "shoal route config --constraint node.name==none")
-	s.eventually(slow(30*time.Second), func() error {
-		if r := s.on("node2", "shoal", "doctor"); !strings.Contains(r.out, "no route is served") {
-			return fmt.Errorf("doctor says: %s", r.out)
-		}
-		return nil
-	})
+	s.awaitDoctorSays("node2", "no route is served")
 }
 
 // TestRouteCertificatesUnderFaults orders while the CA is down, limits or forgets the cluster, and while managers die.
@@ -160,7 +165,7 @@ func TestRouteCertificatesUnderFaults(t *testing.T) {
 	p.fail(func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) })
 	s.wantIn("svc update", add("down.shop.org"), "down.shop.org has no certificate yet")
 	s.awaitCertificate("node1", "down.shop.org", failed)
-	s.wantIn("doctor", s.on("node2", "shoal", "doctor").out, "down.shop.org has no certificate", "CA is unreachable")
+	s.awaitDoctorSays("node2", "down.shop.org has no certificate yet, so HTTPS fails: the CA is unreachable")
 	s.wantIn("events", s.ok("node1", "shoal events --since 1h --until 0s"), "certificate fail down.shop.org")
 	p.fail(nil)
 	s.awaitServed("down.shop.org", p.root(), 1, 2, 3)

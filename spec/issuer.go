@@ -61,7 +61,8 @@ func (i Issuer) Validate() error {
 			return cmp.Or(err, fmt.Errorf("issuer %q: write it as %q", i.Directory, is))
 		}
 	}
-	if a, err := mail.ParseAddress(i.Email); i.Email != "" && (err != nil || a.Address != i.Email || len(i.Email) > maxEmail) {
+	a, err := mail.ParseAddress(i.Email)
+	if i.Email != "" && (err != nil || a.Address != i.Email || len(i.Email) > maxEmail) {
 		return fmt.Errorf("e-mail address %q is not valid: use one like admin@example.com", i.Email)
 	}
 	switch {

@@ -189,6 +189,7 @@ func (r Route) validateName() error {
 
 func validateRoutePath(path string) error {
 	segments := strings.Split(path, "/")
+	special := func(segment string) bool { return segment == "" || segment == "." || segment == ".." }
 	unusable := func(c rune) bool {
 		return c == utf8.RuneError || unicode.IsControl(c) || unicode.IsSpace(c) || strings.ContainsRune(`?#*%,\`, c)
 	}
@@ -197,7 +198,7 @@ func validateRoutePath(path string) error {
 		return fmt.Errorf("the path has %d bytes: use %d at most", len(path), MaxRoutePath)
 	case strings.ContainsFunc(path, unusable):
 		return fmt.Errorf(`path %q has a space or one of ?#*%%,\: use a plain prefix like /api, which covers /api/…`, path)
-	case segments[0] != "" || slices.ContainsFunc(segments[1:], func(s string) bool { return s == "" || s == "." || s == ".." }):
+	case segments[0] != "" || slices.ContainsFunc(segments[1:], special):
 		return fmt.Errorf("path %q has an empty segment or one of dots, or lacks its first slash: use one like /api/v1", path)
 	}
 	return nil

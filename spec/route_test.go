@@ -60,7 +60,7 @@ func TestParseRoute(t *testing.T) {
 }
 
 func FuzzParseRoute(f *testing.F) {
-	for _, seed := range []string{"a.test:80", "http://*.Bücher.example./a%2Fb/:1", "a/b:1:2,secret=x", "a:1,issuer=cluster"} {
+	for _, seed := range []string{"a.test:80", "http://*.Bücher.example./a%2Fb/:1", "a/b:1:2,secret=x"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -185,7 +185,8 @@ func (s *State) reroute(v *service, old, routes []spec.Route) {
 	s.routing.add(v, routes)
 	s.changed = s.index
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if was, is := before[name], s.Host(name); was.Secure != is.Secure || was.Secret != is.Secret || was.Issuer != is.Issuer {
+		was, is := before[name], s.Host(name)
+		if was.Secure != is.Secure || was.Secret != is.Secret || was.Issuer != is.Issuer {
 			s.resume(is)
 			s.hostChanged(name)
 		}

@@ -1,4 +1,4 @@
-// Package routecmd holds the commands of 'shoal route': routes, their certificates, and the cluster's settings for them.
+// Package routecmd holds the commands of 'shoal route': routes, their certificates and their settings.
 package routecmd
 
 import (
