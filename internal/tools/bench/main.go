@@ -9,6 +9,7 @@
 //	go run ./internal/tools/bench -scale 0,200,500,2000
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
+//	go run ./internal/tools/bench -failover
 //
 // It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
 // page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
@@ -56,6 +57,7 @@ func main() {
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
+	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
 	// The two ends of -names, each a process of its own.
 	serve := flag.String("serve", "", "serve the table of names at this address")
 	ask := flag.String("ask", "", "ask the server at this address")
@@ -80,6 +82,8 @@ func main() {
 		err = b.names(say)
 	case *onlyContainers:
 		err = b.containers()
+	case *onlyFailover:
+		err = b.failover()
 	case *onlyVolumes:
 		err = b.volumes()
 	case *scale != "":
