@@ -93,7 +93,7 @@ func addEgress(rs *nft.Ruleset, o ingress.Table) {
 		nft.At(reserved.EgressSource,
 			r(ctEgressHere, nft.Of(loadIIF), f.snatBy(mapNear, all)),
 			r(ctEgress, nft.OIF(vx), nft.Of(loadIIF), f.snatBy(mapFar, all)),
-			r(ctEgress, nft.Drop),
+			r(ctEgress, ctOriginal, nft.Drop), // the answer of a rule that refuses the connection passes
 			r(nft.IIF(vx), nft.OIF(out), source, f.snatBy(mapLinks, all))),
 	)
 }
