@@ -32,6 +32,21 @@ func TestFailover(t *testing.T) {
 	}
 }
 
+func TestNewAddressHasOneHolder(t *testing.T) {
+	c := newCluster(t, Link, 3)
+	for _, m := range c.machines {
+		m.next = c.now // the nodes learn of it at once
+	}
+	c.run(settle - Tick)
+	c.loss = 1 // the first claim is still on its way
+	if c.run(3 * Tick); len(c.having()) != 1 {
+		t.Fatalf("%d machines have the address\n%s", len(c.having()), c)
+	}
+	c.loss = 0
+	c.run(2 * second)
+	c.holder()
+}
+
 func TestAllButOneDieAtOnce(t *testing.T) {
 	c, h := settled(t, Link, 5)
 	last := c.others(h)[0]

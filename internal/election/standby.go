@@ -56,7 +56,7 @@ func (e *Election) watch(now time.Time) (probe bool) {
 
 // free reports whether enough probes were unanswered for this node to take the address.
 func (e *Election) free(now time.Time) bool {
-	need, late := linkMisses, 0
+	need, rank, late := linkMisses, 0, 0
 	if e.cfg.Mode != Link {
 		need = machineMisses
 	}
@@ -65,7 +65,7 @@ func (e *Election) free(now time.Time) bool {
 		case p.lively(now) && (p.Stage.claims() || p.Vouches):
 			return false
 		case p.lively(now) && p.rank(&e.self) > 0:
-			need += rankMisses
+			rank += rankMisses
 		case !p.Stage.claims() && p.compare(e.self.Fitness) > 0:
 			late = fitterMisses
 		}
@@ -75,5 +75,6 @@ func (e *Election) free(now time.Time) bool {
 		now.Sub(e.doubted) < aloneWait {
 		return false
 	}
-	return e.misses >= need+late && !now.Before(e.quiet)
+	// The nodes begin to listen for a new address at the same moment, so they must take turns after that, too.
+	return e.misses >= need+rank+late && !now.Before(e.quiet.Add(time.Duration(rank)*Tick))
 }
