@@ -140,12 +140,22 @@ func (s *State) updateAddress(a, next spec.Address) Result {
 	if next.Name != "" && next.Name != a.Name || len(next.Addrs) > 0 && !slices.Equal(next.Addrs, a.Addrs) {
 		return Result{Err: failf(ErrInvalid, "address %s: its name and IP addresses can't be changed: create another", a.Name)}
 	}
+	allowed := s.allowsNode(a)
 	a.Labels, a.Constraints, a.Interface = next.Labels, next.Constraints, next.Interface
 	a.Announce = cmp.Or(next.Announce, spec.AnnounceARP)
 	if err := a.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
+	if allowed && !s.allowsNode(a) {
+		return Result{Err: failf(ErrInvalid, "address %s: no node that is up and not drained meets %s, so nobody would "+
+			"hold it: correct the constraints, or label a node first", a.Name, strings.Join(a.Constraints, " and "))}
+	}
 	return s.putAddress(a, "update")
+}
+
+// allowsNode reports whether a node that is up may hold an address.
+func (s *State) allowsNode(a spec.Address) bool {
+	return slices.ContainsFunc(s.order, func(n *node) bool { return n.Status != spec.NodeDown && a.Bars(n.Node) == "" })
 }
 
 func (s *State) moveAddress(a spec.Address, to string) Result {

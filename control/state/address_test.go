@@ -92,6 +92,18 @@ func TestAddressMustBeFree(t *testing.T) {
 	wantRefusal(t, c.createAddress("x", "198.51.100.7"), "which is the limit")
 }
 
+func TestAddressKeepsANodeThatMayHoldIt(t *testing.T) {
+	c, _ := withAddresses(t)
+	update := func(constraint string) error {
+		return c.changeAddress(ChangeAddress{Ref: "public", Update: &spec.Address{Constraints: []string{constraint}}})
+	}
+	wantRefusal(t, update("node.labels.edge==yes"), "meets node.labels.edge==yes, so nobody would hold it")
+	if a, _ := c.s.Address("public"); len(a.Constraints) > 0 {
+		t.Errorf("the refused constraints are stored: %v", a.Constraints)
+	}
+	wantRefusal(t, update("node.hostname=="+c.s.Nodes()[1].Name), "")
+}
+
 func TestPortsAtFloatingAddresses(t *testing.T) {
 	c, _ := withAddresses(t)
 	at := func(where string) func(*spec.ServiceSpec) {

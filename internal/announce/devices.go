@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // Device returns a device by its name.
@@ -34,7 +35,8 @@ func (s State) Find(name string, addrs []netip.Addr) (Device, error) {
 		}
 	}
 	if most < 0 {
-		return best, fmt.Errorf("no device of the node is in the subnet of %v: name one with --interface", addrs)
+		list := strings.ReplaceAll(strings.Trim(fmt.Sprint(addrs), "[]"), " ", " and ")
+		return best, fmt.Errorf("no device of the node is in the subnet of %s: name one with --interface", list)
 	}
 	return best, nil
 }

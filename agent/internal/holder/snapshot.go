@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -138,7 +139,7 @@ func (k *Keeper) logChange(was, now state) {
 		k.cfg.Log.Info("holding a floating address", "address", now.name)
 	case was.held && !now.held:
 		k.cfg.Log.Info("gave up a floating address", "address", now.name,
-			"holder", k.inputs.assigned.NodeName(now.holder), "reason", was.why)
+			"holder", k.inputs.assigned.NodeName(now.holder), "reason", cmp.Or(now.why, was.why))
 	}
 	if now.foreign != was.foreign && now.foreign != "" {
 		k.cfg.Log.Warn("conflict over a floating address", "address", now.name, "error", now.foreign)
