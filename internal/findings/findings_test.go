@@ -112,6 +112,22 @@ func TestListeners(t *testing.T) {
 	}
 }
 
+func TestPortsOfRoutes(t *testing.T) {
+	for sockets, want := range map[string]string{
+		"[::]:8000":      "",
+		"127.0.0.1:8000": "listens only on 127.0.0.1:8000: make it listen on 0.0.0.0",
+		"[::]:80": "a route leads to port 8000, but the program listens on 80: " +
+			"end the route with the program's port, or make it listen on 8000",
+		"": "a route leads to port 8000, but the program listens on no port: make it listen on port 8000 of 0.0.0.0",
+	} {
+		a, tasks := replica("10.0.1.5")
+		a.Services[0].Spec.Routes = []spec.Route{{Host: "a.test", Port: 8000}, {Host: "b.test", Port: 8000}}
+		if got, _ := firm(&namespace{sockets: sockets}, a, tasks, func(int) {}); got != want {
+			t.Errorf("%s: %q, want %q", sockets, got, want)
+		}
+	}
+}
+
 // TestNoFalseAlarms: programs that start slowly, or redirect the port, have no fault.
 func TestNoFalseAlarms(t *testing.T) {
 	for name, each := range map[string]func(*namespace, *Task, int){

@@ -53,7 +53,11 @@ func (p program) examine(socks []Socket) (worst *Finding, grace time.Duration) {
 		if at[t] == nil {
 			if worst == nil && !p.redirects && !(some && inRange(t)) {
 				free := where(socks, func(s Socket) bool { return !published[target{s.Protocol, s.At.Port()}] })
-				worst, grace = unserved(x, socks, public(free))
+				if x.Mode == modeRoute {
+					worst, grace = unrouted(x.Target, socks)
+				} else {
+					worst, grace = unserved(x, socks, public(free))
+				}
 			}
 			continue
 		}

@@ -151,7 +151,7 @@ func (w *Watch) program(t *Task) program {
 	p := program{ports: t.Ports}
 	svc, ingress := w.services[t.Service], ""
 	if svc != nil {
-		p.ports, ingress = svc.Ports, svc.Ingress
+		p.ports, ingress = slices.Concat(svc.Ports, routePorts(svc.Spec.Routes)), svc.Ingress
 	}
 	for _, a := range t.Attachments {
 		n := w.networks[a.Network]
