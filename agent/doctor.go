@@ -56,6 +56,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Docker(cfg.DockerFindings),
 		checks.Firewall{
 			DropRules: cfg.DropRules, Blocked: cfg.Blocked, Tracer: cfg.Tracer, EncryptionPort: cfg.EncryptionPort,
+			ServesRoutes: m.proxy.Serving,
 		}.Check,
 	}
 }

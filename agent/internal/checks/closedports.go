@@ -26,16 +26,7 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 	if tracer == nil || v == nil {
 		return nil
 	}
-	// The client has to be somewhere that the node has a route to.
-	client := netip.MustParseAddr("203.0.113.1")
-	if v.Underlay.Addr.Is6() {
-		client = netip.MustParseAddr("2001:db8::1")
-	}
-	for _, p := range v.Peers {
-		if p.ID != v.Self {
-			client = p.Addr
-		}
-	}
+	client := someClient(v)
 	n, traced := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}, 0
 	var out []doctor.Finding
 	check := func(owner string, ports []spec.Port) {
@@ -71,6 +62,38 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 		}
 	}
 	return out
+}
+
+// closedRouteFindings reports the proxy's ports if the host's firewall closes them to all clients. Unlike published
+// ports, they lead to a program of the host.
+func closedRouteFindings(ctx context.Context, tracer trace.Walker, v *spec.View) (out []doctor.Finding) {
+	if tracer == nil || v == nil {
+		return nil
+	}
+	n := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}
+	for _, port := range []uint32{spec.HTTPPort, spec.HTTPSPort} {
+		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: spec.TCP, Src: someClient(v).String(),
+			SrcPort: 40000, Dst: v.Underlay.Addr.String(), DstPort: port}, n)
+		if err == nil && !r.GetBySource() && strings.HasPrefix(r.GetReason(), trace.HostFirewall) {
+			out = append(out, doctor.Warn(fmt.Sprintf("port %d of the routes is closed: %s", port, r.GetReason()),
+				fmt.Sprintf("accept %d/tcp from all clients in that chain", port)))
+		}
+	}
+	return out
+}
+
+// someClient returns an address that the node has a route to.
+func someClient(v *spec.View) netip.Addr {
+	client := netip.MustParseAddr("203.0.113.1")
+	if v.Underlay.Addr.Is6() {
+		client = netip.MustParseAddr("2001:db8::1")
+	}
+	for _, p := range v.Peers {
+		if p.ID != v.Self {
+			client = p.Addr
+		}
+	}
+	return client
 }
 
 // heldAddr returns the IP address of the underlay's family that a floating address has, if this node holds it.

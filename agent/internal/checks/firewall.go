@@ -20,6 +20,7 @@ type Firewall struct {
 	Blocked        func(ctx context.Context) ([]string, error)
 	Tracer         trace.Walker // may be nil
 	EncryptionPort int          // the first of WireGuard's two; 0: none
+	ServesRoutes   func() bool  // may be nil
 }
 
 // Check reports the rules that drop packets of other nodes, or close published ports.
@@ -56,6 +57,9 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 	}
 	if out == nil {
 		out = append(f.tracedFindings(ctx, n), closedPortFindings(ctx, f.Tracer, n.View())...)
+		if f.ServesRoutes != nil && f.ServesRoutes() {
+			out = append(out, closedRouteFindings(ctx, f.Tracer, n.View())...)
+		}
 	}
 	if out == nil {
 		out = []doctor.Finding{doctor.OK("the host's rules don't block Shoal")}
