@@ -196,8 +196,8 @@ func (m *member) buildAPI() {
 		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
 		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
-		RouteStats: m.proxy.RouteStats,
-		Doctor:     func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
-		Locate:     m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
+		RouteStats: m.proxy.RouteStats, AimProxy: m.proxy.Aim,
+		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
+		Locate: m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
 	})
 }

@@ -32,7 +32,7 @@ func onNode[Q, A any](call func(context.Context, *connect.Request[Q]) (*connect.
 
 // Read reads what a trace needs of the cluster.
 func Read(ctx context.Context, api *client.Client) (Cluster, error) {
-	out := Cluster{Walk: onNode(api.Node.Trace), Probe: onNode(api.Node.Probe)}
+	out := Cluster{Walk: onNode(api.Node.Trace), Probe: onNode(api.Node.Probe), Routes: api.Routes}
 	var err error
 	if out.Nodes, _, err = api.Nodes(ctx); err != nil {
 		return out, err

@@ -35,6 +35,8 @@ type Cluster struct {
 	// Probe asks a node, by its ID, to probe the path to another one. If it is nil, or fails, a trace
 	// goes by the paths that the nodes have reported.
 	Probe func(ctx context.Context, node string, req *shoalv1.ProbeRequest) (*shoalv1.ProbeResponse, error)
+	// Routes lists routes, with their certificates and the proxy's nodes; nil: there are none.
+	Routes func(context.Context, *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error)
 
 	probes *probes
 }
@@ -57,6 +59,8 @@ type Path struct {
 	To      string   `json:"to,omitempty"` // the task, or node, where it ends
 	Steps   []Step   `json:"steps"`
 	Doubts  []string `json:"doubts,omitempty"` // rules that may drop it, which can't be told
+
+	source string // the packet's source address at its end
 }
 
 // Result is the answer to a trace.
@@ -96,7 +100,12 @@ type end struct {
 }
 
 // Destination splits DESTINATION[:PORT[/PROTOCOL]]. Without a port it is 0, and without a protocol "tcp".
+// Of a route's URL it returns the host, and the proxy's port.
 func Destination(s string) (name string, port uint16, protocol string, err error) {
+	if isURL(s) {
+		q, err := parseURL(s)
+		return q.host, q.port, spec.TCP, err
+	}
 	name, protocol, found := strings.Cut(s, "/")
 	if !found {
 		protocol = "tcp"
@@ -236,14 +245,20 @@ func Run(ctx context.Context, c Cluster, source, destination string) (*Result, e
 		return nil, fmt.Errorf("%w: %s is no task, service, node or address: see 'shoal ps' and 'shoal node ls'", ErrSource, source)
 	}
 	res := Result{Source: src.label, Destination: destination, Protocol: proto}
-	if src.svc == nil {
+	from := func(src end) (*Result, error) {
+		if isURL(destination) {
+			return c.toRoute(ctx, res, src)
+		}
 		return c.from(ctx, res, src, name, port)
+	}
+	if src.svc == nil {
+		return from(src)
 	}
 	senders := c.senders(src.svc.Id)
 	worst := res.no("see 'shoal svc ps "+src.label+"'", "service %s has no running task to send from", src.label)
 	for i, t := range senders {
 		res.Source = shortName(t)
-		r, err := c.from(ctx, res, end{label: res.Source, task: t}, name, port)
+		r, err := from(end{label: res.Source, task: t})
 		if err != nil {
 			return nil, err
 		}
@@ -514,7 +529,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 		}
 		switch resp.End {
 		case Delivered:
-			p.Reaches, p.To = true, node
+			p.Reaches, p.To, p.source = true, node, resp.GetSrc()
 			p.Verdict = "reaches " + node
 			if t := c.task(resp.Task); t != nil {
 				p.To, by.service = shortName(t), t.Service

@@ -470,7 +470,7 @@ func (e *evaluation) meta(c *KernelChain, key uint32, dst, src []byte) error {
 		if p.IIF != "" {
 			return errNoMatch
 		}
-		v = u32(0)
+		v = u32(p.User)
 	case unix.NFT_META_NFPROTO:
 		v = []byte{unix.NFPROTO_IPV4}
 		if p.v6() {

@@ -17,6 +17,7 @@ type Packet struct {
 	IIF, OIF           string // devices; "": none
 	IIFIndex, OIFIndex int
 	Mark               uint32
+	User               uint32 // and group, of the socket that sends it
 
 	// What conntrack knows of its connection, of which it is the first packet, or the answer to that.
 	Reply     bool

@@ -170,6 +170,9 @@ func packet(req *shoalv1.TraceRequest) (*nft.Packet, error) {
 	}
 	p := nft.NewPacket(src, dst, proto, l4)
 	p.Pick = int(req.Pick)
+	if req.GetReplica() != "" {
+		p.User = reserved.ProxyUser
+	}
 	return p, nil
 }
 

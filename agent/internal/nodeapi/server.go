@@ -62,6 +62,8 @@ type Config struct {
 	Requests func(service string) []*shoalv1.RequestsResponse_Minute
 	// RouteStats returns the proxy's counts for a service, or for all.
 	RouteStats func(service string) *shoalv1.RouteStatsResponse
+	// AimProxy gives a trace to a replica the proxy's destination, or returns the trace's result.
+	AimProxy func(*shoalv1.TraceRequest) *shoalv1.TraceResponse
 	// Doctor runs the checks that need none of the cluster's lists.
 	Doctor func(context.Context) *shoalv1.DoctorResponse
 

@@ -55,6 +55,7 @@ type Proxy struct {
 	cfg     Config
 	loop    *reconcile.Loop[*desired, observed]
 	wanted  atomic.Pointer[desired]
+	planned atomic.Pointer[plan] // the loop's last one, for traces
 	serving atomic.Bool
 	stale   chan struct{} // asks for a pass; size 1
 

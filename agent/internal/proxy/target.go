@@ -55,6 +55,7 @@ func (t target) Observe(_ context.Context, want *desired) (observed, error) {
 	}
 	if t.tables = tables; t.plan.want != want || t.plan.have != tables {
 		t.plan = makePlan(want, tables)
+		t.planned.Store(new(t.plan))
 	}
 	return observed{t.plan}, nil
 }

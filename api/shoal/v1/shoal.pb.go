@@ -12958,17 +12958,19 @@ func (x *Flow) GetRefused() uint64 {
 
 // TraceRequest is the first packet of a connection, and where it is on the node.
 type TraceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`         // the task that sends it; ID
-	Tunnel        *TraceTunnel           `protobuf:"bytes,2,opt,name=tunnel,proto3" json:"tunnel,omitempty"`     // or it comes from another node by VXLAN
-	Outside       bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`  // or it comes to the node from outside; otherwise the node itself sends it
-	Protocol      string                 `protobuf:"bytes,4,opt,name=protocol,proto3" json:"protocol,omitempty"` // tcp, udp, sctp or icmp
-	Src           string                 `protobuf:"bytes,5,opt,name=src,proto3" json:"src,omitempty"`           // address; empty: what the kernel selects
-	SrcPort       uint32                 `protobuf:"varint,6,opt,name=src_port,json=srcPort,proto3" json:"src_port,omitempty"`
-	Dst           string                 `protobuf:"bytes,7,opt,name=dst,proto3" json:"dst,omitempty"`
-	DstPort       uint32                 `protobuf:"varint,8,opt,name=dst_port,json=dstPort,proto3" json:"dst_port,omitempty"`
-	Pick          uint32                 `protobuf:"varint,9,opt,name=pick,proto3" json:"pick,omitempty"`                    // which of a load balancer's backends it gets
-	ByName        bool                   `protobuf:"varint,10,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"` // the task has to resolve a name first
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Task     string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`         // the task that sends it; ID
+	Tunnel   *TraceTunnel           `protobuf:"bytes,2,opt,name=tunnel,proto3" json:"tunnel,omitempty"`     // or it comes from another node by VXLAN
+	Outside  bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`  // or it comes to the node from outside; otherwise the node itself sends it
+	Protocol string                 `protobuf:"bytes,4,opt,name=protocol,proto3" json:"protocol,omitempty"` // tcp, udp, sctp or icmp
+	Src      string                 `protobuf:"bytes,5,opt,name=src,proto3" json:"src,omitempty"`           // address; empty: what the kernel selects
+	SrcPort  uint32                 `protobuf:"varint,6,opt,name=src_port,json=srcPort,proto3" json:"src_port,omitempty"`
+	Dst      string                 `protobuf:"bytes,7,opt,name=dst,proto3" json:"dst,omitempty"`
+	DstPort  uint32                 `protobuf:"varint,8,opt,name=dst_port,json=dstPort,proto3" json:"dst_port,omitempty"`
+	Pick     uint32                 `protobuf:"varint,9,opt,name=pick,proto3" json:"pick,omitempty"`                    // which of a load balancer's backends it gets
+	ByName   bool                   `protobuf:"varint,10,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"` // the task has to resolve a name first
+	// replica is the ID of a task. Then the node's proxy sends it to that task's dst_port, for a client at src.
+	Replica       string `protobuf:"bytes,11,opt,name=replica,proto3" json:"replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13071,6 +13073,13 @@ func (x *TraceRequest) GetByName() bool {
 		return x.ByName
 	}
 	return false
+}
+
+func (x *TraceRequest) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
 }
 
 type ProbeRequest struct {
@@ -21939,7 +21948,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1a\n" +
 	"\bprotocol\x18\x05 \x01(\tR\bprotocol\x12 \n" +
 	"\vconnections\x18\x06 \x01(\x04R\vconnections\x12\x18\n" +
-	"\arefused\x18\a \x01(\x04R\arefused\"\x8e\x02\n" +
+	"\arefused\x18\a \x01(\x04R\arefused\"\xa8\x02\n" +
 	"\fTraceRequest\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12-\n" +
 	"\x06tunnel\x18\x02 \x01(\v2\x15.shoal.v1.TraceTunnelR\x06tunnel\x12\x18\n" +
@@ -21951,7 +21960,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bdst_port\x18\b \x01(\rR\adstPort\x12\x12\n" +
 	"\x04pick\x18\t \x01(\rR\x04pick\x12\x17\n" +
 	"\aby_name\x18\n" +
-	" \x01(\bR\x06byName\"@\n" +
+	" \x01(\bR\x06byName\x12\x18\n" +
+	"\areplica\x18\v \x01(\tR\areplica\"@\n" +
 	"\fProbeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
 	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"<\n" +

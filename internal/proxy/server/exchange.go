@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -53,10 +52,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		x.target = r.URL.RequestURI()
 	}
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // the listeners are TCP's
-	x.client = from.Addr().Unmap().WithZone("")
-	if slices.ContainsFunc(x.settings.Tasks, func(p netip.Prefix) bool { return p.Contains(x.client) }) {
-		x.client = x.settings.Node
-	}
+	x.client = x.settings.Client(from.Addr().Unmap().WithZone(""))
 	defer x.record()
 	x.handle()
 }
@@ -85,7 +81,7 @@ func (x *exchange) handle() {
 		x.reply(http.StatusBadRequest, "the path has dot segments or separators that could lead to another route")
 	case x.route == nil:
 		x.reply(http.StatusNotFound, "no route for this host and path")
-	case !x.route.svc.allows(x.policyAddr(), x.route.Port):
+	case !x.route.svc.now.Load().Allows(x.settings.Ruled(x.client), x.route.Port):
 		x.reply(http.StatusForbidden, "the service doesn't allow this client")
 	case r.TLS == nil && !x.route.HTTP:
 		x.w.Header().Set("Location", "https://"+host+x.target)
@@ -93,15 +89,6 @@ func (x *exchange) handle() {
 	default:
 		x.forward()
 	}
-}
-
-// policyAddr returns the address that a service's rules decide on. As at a published port, the node's own programs
-// have the node's address.
-func (x *exchange) policyAddr() netip.Addr {
-	if x.client.IsLoopback() {
-		return x.settings.Node
-	}
-	return x.client
 }
 
 // answerChallenge answers a request of a certificate authority. It leaves challenges that the cluster doesn't know
@@ -127,7 +114,7 @@ func (x *exchange) forward() {
 	var room [maxAttempts]*member
 	tried := room[:0]
 	for now := x.begun; len(tried) < maxAttempts; now = time.Now() {
-		to := x.route.svc.pick(x.policyAddr(), x.route.Port, tried, now)
+		to := x.route.svc.pick(x.settings.Ruled(x.client), x.route.Port, tried, now)
 		if to.member == nil {
 			break
 		}

@@ -95,7 +95,7 @@ func (x *exchange) roundTrip(c *conn, to choice) error {
 
 // follow notes that the exchange may last long, until the returned function is called. end ends it early.
 func (x *exchange) follow(r *replica, end func()) (ended func()) {
-	return x.route.svc.follow(r, &stream{x.policyAddr(), x.route.Port, end})
+	return x.route.svc.follow(r, &stream{x.settings.Ruled(x.client), x.route.Port, end})
 }
 
 // writeHead sends the request's line and headers, and a body that is held.

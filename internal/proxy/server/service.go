@@ -2,7 +2,6 @@ package server
 
 import (
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,19 +81,11 @@ func (s *service) update(to *wire.Service) (draining []*replica) {
 	}
 	s.now.Store(to)
 	for st := range s.streams {
-		if !s.allows(st.client, st.port) {
+		if !to.Allows(st.client, st.port) {
 			st.end()
 		}
 	}
 	return draining
-}
-
-// allows reports whether a client may use the routes to a port.
-func (s *service) allows(client netip.Addr, port uint16) bool {
-	now := s.now.Load()
-	return !now.Restricted || slices.ContainsFunc(now.Clients, func(c wire.Clients) bool {
-		return c.Prefix.Contains(client) && (c.Port == 0 || c.Port == port)
-	})
 }
 
 // drainAll lets all replicas finish their requests, and returns them.

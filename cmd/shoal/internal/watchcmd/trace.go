@@ -26,14 +26,16 @@ SOURCE and DESTINATION are tasks, services, nodes or IP addresses. A name stands
 it resolves to at SOURCE, for instance a virtual IP; then each replica is tried. A
 service as SOURCE stands for one replica on each of up to 8 nodes. The protocol is tcp
 (the default), udp, sctp or icmp. Without a PORT, trace doesn't check whether a program
-listens. DESTINATION can also be a floating address.
+listens. DESTINATION can also be a floating address, or the URL of a route. A request for a
+URL enters at the floating addresses, or without those at up to 8 nodes of the proxy.
 
 The first line is the result. The others are the steps: each hook and device that the
 packet passes, and the rule that decides there. -o wide also shows rules that only accept.
 The exit status is 1 if the packet doesn't arrive.`,
 		Example: `  shoal trace client web:80
   shoal trace web.1 10.0.1.7:53/udp
-  shoal trace node2 node3:8080      # a published port`,
+  shoal trace node2 node3:8080      # a published port
+  shoal trace 203.0.113.9 https://shop.example.com/api`,
 		Args: cli.Exactly(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()

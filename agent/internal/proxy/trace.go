@@ -1,0 +1,36 @@
+package proxy
+
+import (
+	"net/netip"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/trace"
+)
+
+// Aim turns a trace to a replica into one of the packet that the proxy sends to the replica's slot. If the proxy
+// sends none, Aim returns the trace's result.
+func (p *Proxy) Aim(req *shoalv1.TraceRequest) *shoalv1.TraceResponse {
+	refused := &shoalv1.TraceResponse{End: trace.Refused, Reason: trace.Unused}
+	now, port := p.planned.Load(), uint16(req.GetDstPort()) //nolint:gosec // a larger number finds a replica at worst
+	if now == nil {
+		return refused
+	}
+	for id, s := range now.config.services {
+		for i, r := range s.Replicas {
+			slot := r.Addrs[port]
+			if r.Task != req.GetReplica() || r.Draining || !slot.IsValid() {
+				continue
+			}
+			from, _ := netip.ParseAddr(req.GetSrc())
+			if from = now.config.settings.Ruled(now.config.settings.Client(from)); !s.Allows(from, port) {
+				to := now.want.services[id].Replicas[i].Addrs[port]
+				refused.Reason, refused.Src = trace.Policy, from.String()
+				refused.Dst, refused.DstPort = to.Addr().String(), uint32(port)
+				return refused
+			}
+			req.Src, req.Dst, req.DstPort = "", slot.Addr().String(), uint32(slot.Port())
+			return nil
+		}
+	}
+	return refused
+}

@@ -1,0 +1,187 @@
+package trace
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Unused is the reason for a replica that a node's proxy sends no requests to.
+const Unused = "the proxy doesn't use this replica"
+
+// request is the part of a URL that selects a route.
+type request struct {
+	host, path string
+	port       uint16
+}
+
+func isURL(destination string) bool { return strings.Contains(destination, "://") }
+
+func parseURL(text string) (request, error) {
+	u, err := url.Parse(text)
+	if err != nil {
+		return request{}, fmt.Errorf("%w: %w", ErrDestination, err)
+	}
+	port := map[string]uint16{"http": spec.HTTPPort, "https": spec.HTTPSPort}[u.Scheme]
+	if port == 0 || u.Port() != "" && u.Port() != fmt.Sprint(port) {
+		return request{}, fmt.Errorf("%w %q: a route's URL has http:// or https://, and no port", ErrDestination, text)
+	}
+	r, err := spec.Route{Host: u.Hostname()}.Canonical()
+	if err != nil {
+		return request{}, fmt.Errorf("%w %q: %w", ErrDestination, text, err)
+	}
+	return request{r.Host, u.Path, port}, nil
+}
+
+// match returns the route that the proxy selects; nil: none.
+func (q request) match(routes []*shoalv1.RouteInfo) (best *shoalv1.RouteInfo) {
+	_, domain, _ := strings.Cut(q.host, ".")
+	for _, host := range []string{q.host, "*." + domain} {
+		for _, info := range routes {
+			r := info.GetRoute()
+			if r.GetHost() == host && strings.HasPrefix(q.path+"/", r.GetPath()+"/") &&
+				len(r.GetPath()) >= len(best.GetRoute().GetPath()) {
+				best = info
+			}
+		}
+		if best != nil {
+			return best
+		}
+	}
+	return nil
+}
+
+// certificate returns the certificate that the proxy presents for the host, and the host that it belongs to.
+func (q request) certificate(routes []*shoalv1.RouteInfo) (string, *shoalv1.CertificateInfo) {
+	_, domain, _ := strings.Cut(q.host, ".")
+	for _, want := range []string{q.host, "*." + domain} {
+		for host, info := range client.Certificates(routes) {
+			if host == want {
+				return host, info
+			}
+		}
+	}
+	return q.host, nil
+}
+
+// toRoute traces a request for the URL in res: to the proxy, and from there to each replica.
+func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, error) {
+	q, err := parseURL(res.Destination)
+	list := &shoalv1.ListRoutesResponse{}
+	if err == nil && c.Routes != nil {
+		list, err = c.Routes(ctx, &shoalv1.ListRoutesRequest{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	route := q.match(list.GetRoutes())
+	if route == nil {
+		return res.no("see 'shoal route ls'", "no route matches %s%s", q.host, q.path), nil
+	}
+	ports := []uint16{q.port}
+	if q.port == spec.HTTPPort && !route.GetRoute().GetHttp() {
+		ports = append(ports, spec.HTTPSPort) // after the redirect
+	}
+	var warning, hint string
+	if slices.Contains(ports, spec.HTTPSPort) {
+		host, info := q.certificate(list.GetRoutes())
+		if info == nil {
+			return res.no("use http://", "%s has no certificate, because its routes have no TLS", host), nil
+		}
+		warning, hint = client.CertificateProblem(host, info), "see 'shoal route inspect "+host+"'"
+		if warning != "" && info.GetState() != spec.CertificateExpiring {
+			return res.no(hint, "%s", warning), nil
+		}
+	}
+	worst := res.no("see 'shoal route config'", "refused: no ready node runs the proxy")
+	for i, entry := range c.entries(list.GetNodes()) {
+		r, err := c.byEntry(ctx, res, src, entry, ports, route)
+		if err != nil || !r.Reaches {
+			return r, err
+		}
+		if i == 0 || r.Warning != "" && worst.Warning == "" {
+			worst = r
+		}
+	}
+	if worst.Reaches && worst.Warning == "" && warning != "" {
+		worst.Warning, worst.Hint = warning, hint
+	}
+	if worst.Warning != "" {
+		worst.Verdict += warns + worst.Warning
+	}
+	return worst, nil
+}
+
+// entry is an address at which clients reach a proxy.
+type entry struct {
+	name string // of a floating address, or of the node
+	node *shoalv1.NodeInfo
+}
+
+// entries returns the floating addresses that the proxy's nodes hold, or else these nodes. The hosts' DNS records
+// aren't known.
+func (c Cluster) entries(proxies []string) (out []entry) {
+	for _, a := range c.Addresses {
+		if n := c.holder(a); n != nil && slices.Contains(proxies, n.GetName()) {
+			out = append(out, entry{a.GetName(), n})
+		}
+	}
+	if out == nil {
+		for _, n := range c.Nodes {
+			if slices.Contains(proxies, n.GetName()) {
+				out = append(out, entry{n.GetName(), n})
+			}
+		}
+	}
+	return out[:min(len(out), maxSenders)]
+}
+
+// byEntry follows a request through one proxy.
+func (c Cluster) byEntry(
+	ctx context.Context, res Result, src end, e entry, ports []uint16, route *shoalv1.RouteInfo,
+) (*Result, error) {
+	to := e.node.GetAddr()
+	if a := c.floating(e.name); a != nil && c.holder(a) == e.node {
+		to = c.atFloating(a, e.name, src).addr.String()
+	}
+	var first Path
+	for _, port := range ports {
+		r, err := c.from(ctx, res, src, to, port)
+		if err != nil || !r.Reaches {
+			return r, err
+		}
+		first = r.Paths[0]
+	}
+	node, name := e.node.GetName(), api.ToRoute(route.GetRoute()).URL()
+	first.Steps = append(first.Steps, Step{Node: node, Where: "host", At: "proxy",
+		Text: fmt.Sprintf("route %s leads to service %s", name, route.GetService())})
+	tasks := c.running(route.GetServiceId())
+	for _, t := range tasks[:min(len(tasks), maxPaths)] {
+		req := &shoalv1.TraceRequest{Protocol: spec.TCP, Src: first.source, SrcPort: 40000, Replica: t.GetId(),
+			DstPort: route.GetRoute().GetPort()}
+		p, err := c.follow(ctx, e.node.GetId(), req, end{}, &balanced{})
+		if err != nil {
+			return nil, err
+		}
+		if !strings.HasSuffix(p.Verdict, Unused) {
+			p.Steps, p.Doubts = slices.Concat(first.Steps, p.Steps), slices.Concat(first.Doubts, p.Doubts)
+			res.Paths = append(res.Paths, p)
+		}
+	}
+	if len(res.Paths) == 0 {
+		why, hint := c.whyNone(&shoalv1.Service{Id: route.GetServiceId(),
+			Spec: &shoalv1.ServiceSpec{Name: route.GetService()}}, tasks)
+		res.Paths = []Path{{To: route.GetService(), Steps: first.Steps, Hint: hint,
+			Verdict: fmt.Sprintf("the proxy of %s answers 503 for service %s: %s", node, route.GetService(), why)}}
+	}
+	res.sum(route.GetService())
+	res.Verdict += fmt.Sprintf(" (by %s, route %s)", e.name, name)
+	return &res, ctx.Err()
+}
