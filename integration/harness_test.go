@@ -60,6 +60,9 @@ func run(m *testing.M) int {
 	if what := os.Getenv("SHOAL_ATTACK"); what != "" {
 		return attack(what)
 	}
+	if os.Getenv(originVariable) != "" {
+		return serveOrigin()
+	}
 	_, file, _, _ := runtime.Caller(0)
 	repo = filepath.Dir(filepath.Dir(file))
 	if wd, err := os.Getwd(); err == nil { // -trimpath, and the VM
