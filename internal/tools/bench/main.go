@@ -10,6 +10,7 @@
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
 //	go run ./internal/tools/bench -failover
+//	go run ./internal/tools/bench -routes
 //
 // It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
 // page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
@@ -58,6 +59,7 @@ func main() {
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
 	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
+	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
 	// The two ends of -names, each a process of its own.
 	serve := flag.String("serve", "", "serve the table of names at this address")
 	ask := flag.String("ask", "", "ask the server at this address")
@@ -84,6 +86,8 @@ func main() {
 		err = b.containers()
 	case *onlyFailover:
 		err = b.failover()
+	case *onlyRoutes:
+		err = b.routes()
 	case *onlyVolumes:
 		err = b.volumes()
 	case *scale != "":
