@@ -130,6 +130,22 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
+// curl --http1.0 offers only that protocol.
+func TestOldClientWithTLS(t *testing.T) {
+	r := newRig(t)
+	r.set(r.origin("one"))
+	dialer := tls.Dialer{Config: &tls.Config{ServerName: "shop.test", RootCAs: r.roots, NextProtos: []string{"http/1.0"}}}
+	c, err := dialer.DialContext(t.Context(), "tcp", r.secure)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	must(io.WriteString(c, "GET / HTTP/1.0\r\nHost: shop.test\r\n\r\n"))
+	if got := r.read(http.ReadResponse(bufio.NewReader(c), nil)); got.seen.Name != "one" {
+		t.Errorf("got %s: %s", got.Status, got.text)
+	}
+}
+
 func TestChallenges(t *testing.T) {
 	r := newRig(t)
 	for _, host := range []string{"New.test:80", "shop.test"} {

@@ -81,7 +81,7 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, access: accessLog{dir: cfg.LogDir, maxSize: maxLogSize, warn: cfg.Warn}}
 	s.settings.Store(&wire.Settings{})
-	s.tls = &tls.Config{GetCertificate: s.certs.get, NextProtos: []string{"h2", "http/1.1"}}
+	s.tls = &tls.Config{GetCertificate: s.certs.get, NextProtos: []string{"h2", "http/1.1", "http/1.0"}}
 	s.http = &http.Server{
 		Handler: http.HandlerFunc(s.serve), ConnState: s.track, ErrorLog: log.New(errorLog(cfg.Warn), "", 0),
 		ReadHeaderTimeout: cfg.Limits.Header, IdleTimeout: cfg.Limits.Idle, MaxHeaderBytes: maxHeaderBytes,
