@@ -39,7 +39,8 @@ func TestWhoMay(t *testing.T) {
 		Worker: {"/shoal.v1.Control/Assignments", "/shoal.v1.Control/LeaveNode", "/shoal.v1.Control/ListNodes", "/shoal.v1.Control/RenewCertificate",
 			"/shoal.v1.Control/Report", "/shoal.v1.Control/TaskBlobs", "/shoal.v1.Control/CheckEndpoints", "/shoal.v1.Control/FindImage", "/shoal.v1.Node/ImageRead", LeaderPath,
 			"/shoal.v1.Control/ListAttachable", "/shoal.v1.Control/ListAttached", "/shoal.v1.Control/ChangeAttached", "/shoal.v1.Control/OfferAddress",
-			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Control/ChangeOwnTask"},
+			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Control/ChangeOwnTask",
+			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges"},
 		Removed: {},
 	} {
 		may := map[string]bool{}

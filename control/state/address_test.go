@@ -164,10 +164,11 @@ func TestMoveAddress(t *testing.T) {
 	if a.MoveTo != names[0].ID || a.Moves != 1 {
 		t.Errorf("after a move: %+v", a)
 	}
-	next := &spec.Address{Constraints: []string{"node.labels.edge==yes"}}
+	c.avail(nodes[1], spec.AvailabilityActive)
+	next := &spec.Address{Constraints: []string{"node.hostname==" + names[1].Name}}
 	wantRefusal(t, c.changeAddress(ChangeAddress{Ref: "public", Version: a.Version - 1, Update: next}), "in the meantime")
 	wantRefusal(t, c.changeAddress(ChangeAddress{Ref: "public", Version: a.Version, Update: next}), "")
-	wantRefusal(t, c.changeAddress(ChangeAddress{Ref: "public", MoveTo: names[0].Name}), "node.labels.edge==yes")
+	wantRefusal(t, c.changeAddress(ChangeAddress{Ref: "public", MoveTo: names[0].Name}), next.Constraints[0])
 	wantRefusal(t, c.changeAddress(ChangeAddress{Ref: "public", Update: &spec.Address{Announce: spec.AnnounceRoute}}), "")
 	wantRefusal(t, c.changeAddress(ChangeAddress{Ref: "public", MoveTo: names[0].Name}), "every healthy node has it")
 }

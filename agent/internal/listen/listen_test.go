@@ -60,7 +60,7 @@ func TestListenUnix(t *testing.T) {
 }
 
 func TestFreePortHasNoOwner(t *testing.T) {
-	if o := portOwner("tcp", 1); o != "" {
+	if o := PortOwner("tcp", 1); o != "" {
 		t.Errorf("port 1 is held by %s", o)
 	}
 }
