@@ -133,8 +133,12 @@ func (b *bench) compareProxies(proxies []proxy, dir string) error {
 	for l, load := range routeLoads {
 		for i, p := range proxies {
 			c := cell{l, i}
+			ratios := slices.Clone(perCPU[c]) // of each round, because the machine's speed changes between rounds
+			for round := range ratios {
+				ratios[round] /= perCPU[cell{l, 0}][round]
+			}
 			fmt.Printf("| %s | %s | %.0f | ±%.0f %% | %.2f | %.0f | %.1f |\n", load.name, p.name, median(perCPU[c]),
-				spread(perCPU[c])*50, median(perCPU[c])/median(perCPU[cell{l, 0}]), median(rates[c]), median(tails[c]))
+				spread(perCPU[c])*50, median(ratios), median(rates[c]), median(tails[c]))
 		}
 	}
 	fmt.Println("\n| proxy | resident memory after the loads, MB | without the pages of its binary, MB |\n|---|---|---|")
