@@ -62,7 +62,8 @@ func (e *Election) status() Status {
 
 // Tell returns the node's Status, and to whom to send it now.
 func (e *Election) Tell(now time.Time) (Status, Reach) {
-	s, was, reach := e.status(), e.told, Nobody
+	s, was := e.status(), e.told
+	var reach Reach
 	switch {
 	case !e.speaks && was.Stage == Standby:
 		return s, Nobody

@@ -11,7 +11,7 @@ import (
 // sends none, Aim returns the trace's result.
 func (p *Proxy) Aim(req *shoalv1.TraceRequest) *shoalv1.TraceResponse {
 	refused := &shoalv1.TraceResponse{End: trace.Refused, Reason: trace.Unused}
-	now, port := p.planned.Load(), uint16(req.GetDstPort()) //nolint:gosec // a larger number finds a replica at worst
+	now, port := p.planned.Load(), uint16(req.GetDstPort())
 	if now == nil {
 		return refused
 	}
