@@ -166,6 +166,26 @@ func TestMutations(t *testing.T) {
 	t.Logf("%d mutations", done)
 }
 
+func TestLoopbackOfANetworkIsRestored(t *testing.T) {
+	needKernel(t)
+	m := machines(t, 1)[0]
+	m.v6 = true
+	_, d, want := converged(t, m)
+	for _, o := range want.Objects() {
+		if o, ok := o.(overlay.Addr); ok && o.Dev == "lo" && o.Prefix.Addr().Is6() {
+			was := fingerprint(t, o.Netns)
+			if _, err := try("ip", "-n", o.Netns, "addr", "flush", "dev", "lo"); err != nil {
+				t.Fatal(err)
+			}
+			if told, is := heal(t, d, want), fingerprint(t, o.Netns); told != "" || is != was {
+				t.Errorf("%s: %s\n%s", o.Netns, told, differ(was, is))
+			}
+			return
+		}
+	}
+	t.Fatal("no network has IPv6")
+}
+
 // fill puts something wanted in the place of the capitals.
 func fill(rng *rand.Rand, want overlay.State, ns, line string) string {
 	pick := map[string][]string{"DEV": {"lo"}}

@@ -322,12 +322,16 @@ func (p *place) oddRoutes(w *wants) {
 	if lo == nil || lo.Attrs().Flags&net.FlagUp == 0 {
 		return
 	}
-	want := loopback
-	if w.task != "" {
-		if want = netip.PrefixFrom(netip.IPv6Loopback(), 128); !w.v6 || w.noLo6 {
-			return
-		}
+	if w.task == "" {
+		p.needOnLoopback(w, lo, loopback)
 	}
+	if w.v6 && !w.noLo6 {
+		p.needOnLoopback(w, lo, netip.PrefixFrom(netip.IPv6Loopback(), 128))
+	}
+}
+
+// needOnLoopback has an address added to lo if it is missing.
+func (p *place) needOnLoopback(w *wants, lo netlink.Link, want netip.Prefix) {
 	if slices.ContainsFunc(p.addrs, func(x netlink.Addr) bool { return addrOf(x.IP) == want.Addr() }) {
 		return
 	}
