@@ -59,8 +59,12 @@ func (s canarySite) wantShare(version string, percent int) {
 func (s canarySite) underLoad(fn func()) (out []load) {
 	s.Helper()
 	var stops []func() string
+	rate := "50"
+	if inVM {
+		rate = "8" // more requests would pile up in the guest, and starve its agents
+	}
 	for _, way := range s.ways {
-		stops = append(stops, s.startLoad(way, "-rate", "50"))
+		stops = append(stops, s.startLoad(way, "-rate", rate))
 	}
 	fn()
 	for _, stop := range stops {

@@ -124,9 +124,9 @@ suite_vm() {
 
 suite_vm-long() {
   SHOAL_TEST_LONG=1 guests vm-long \
-    'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork' \
+    'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork TestCanaryIPVS' \
     -- \
-    'integration:TestLimits TestContainersInGuest TestCanaryIPVS' \
+    'integration:TestLimits TestContainersInGuest' \
     'vip/ipvs' \
     "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$" \
     'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$'
