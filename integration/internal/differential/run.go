@@ -244,8 +244,16 @@ func (r *run) prune(c Call, q request) {
 // clear removes what the sequence has left.
 func (r *run) clear() {
 	r.ctx = context.WithoutCancel(r.ctx)
-	for _, c := range items(r.ask("GET /containers/json?all=1").json) {
-		r.ask("DELETE /containers/%s?force=1&v=1", text(c, "Id"))
+	// On a busy machine, a container can outlast its first removal at dockerd.
+	for try := range 10 {
+		left := items(r.ask("GET /containers/json?all=1").json)
+		if len(left) == 0 {
+			break
+		}
+		time.Sleep(time.Duration(try) * 200 * time.Millisecond)
+		for _, c := range left {
+			r.ask("DELETE /containers/%s?force=1&v=1", text(c, "Id"))
+		}
 	}
 	for _, v := range items(r.ask("GET /volumes").json, "Volumes") {
 		r.ask("DELETE /volumes/%s", text(v, "Name"))
