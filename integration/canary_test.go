@@ -61,7 +61,7 @@ func (s canarySite) underLoad(fn func()) (out []load) {
 	var stops []func() string
 	rate := "50"
 	if inVM {
-		rate = "8" // more requests would pile up in the guest, and starve its agents
+		rate = guestRate
 	}
 	for _, way := range s.ways {
 		stops = append(stops, s.startLoad(way, "-rate", rate))

@@ -128,12 +128,15 @@ type ipvsRoute struct {
 // ipvsRequests is how many connections each route makes before a change, and again after it.
 const ipvsRequests = 5
 
+// guestRate is the requests a second of one load. More can pile up in an emulated machine, and starve its agents.
+const guestRate = "4"
+
 // startLoad sends requests until stop is called, which returns the output of load.
 func (s site) startLoad(r ipvsRoute, flags ...string) (stop func() string) {
 	s.Helper()
 	var out strings.Builder
 	cmd := exec.CommandContext(s.Context(), filepath.Join(bin, "load"), slices.Concat(
-		[]string{"-for", "20m", "-rate", "8", "-timeout", slow(2 * time.Second).String()}, flags, []string{r.url})...)
+		[]string{"-for", "20m", "-rate", guestRate, "-timeout", slow(2 * time.Second).String()}, flags, []string{r.url})...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := nl.Do(r.client, cmd.Start); err != nil {
 		s.Fatal(err)
