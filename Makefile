@@ -132,7 +132,8 @@ deb: ## bin/package/shoal_VERSION_ARCH.deb: the same bytes whenever it is made
 rpm: ## the same as an RPM package
 	@scripts/package rpm
 
-tarball: ## the same for other distributions, with an install script
+tarball: ## the same for other distributions, with an install script; and the command for macOS and Windows
+	@command -v python3 >/dev/null || scripts/setup demo
 	@scripts/package tarball
 
 test-package: ## packages: reproducible, lintian, installed, upgraded, removed, purged

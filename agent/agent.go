@@ -16,6 +16,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/disk"
+	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/listen"
@@ -23,6 +24,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -74,6 +77,15 @@ func New(cfg Config) (*Agent, error) {
 	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, ident: ident, unfit: unfit, evict: make(chan string, 1)}
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	a.journal = &journal.Journal{}
+	a.cfg.gate = gate.New(gate.Config{
+		Socket: cfg.Socket, Self: a.identity, Docker: cfg.DockerFor, Log: a.log,
+		Manager: func() *control.Manager {
+			if m := a.current(); m != nil {
+				return m.manager.Current()
+			}
+			return nil
+		},
+	})
 	if cfg.Volumes != nil {
 		cfg.Volumes.Changed = a.journal.Volume
 	}
@@ -102,10 +114,11 @@ func (a *Agent) Run(ctx context.Context) error {
 		ln.Close()
 		return err
 	}
-	srv := peer.New(peer.Config{Log: a.log}).Server(a.handler(true), a.log, func() peer.Caller {
+	srv := peer.New(peer.Config{Log: a.log}).Server(a.cfg.gate.Local(a.handler(true)), a.log, func() peer.Caller {
 		id := a.identity()
 		return peer.Caller{Kind: peer.Local, ID: id.NodeID, Cluster: id.Cluster.ID}
 	})
+	srv.ConnContext = listen.Identify(access.ViaSocket, srv.ConnContext)
 	id := a.identity()
 	resume := id.Cluster.ID != ""
 	if resume {
@@ -123,6 +136,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		srv.Close()
 		wg.Wait()
 	}()
+	wg.Go(func() { a.cfg.gate.Run(mctx) })
 	if err := errors.Join(a.metrics.Serve(mctx, &wg, a.cfg.MetricsAddr), a.servePage(mctx, &wg)); err != nil {
 		if resume {
 			a.mu.Unlock()
@@ -356,7 +370,8 @@ func (a *Agent) handler(local bool) http.Handler {
 	mux.HandleFunc(healthPattern, a.health)
 	mux.HandleFunc("GET /health/{port}", a.health)
 	if local {
-		mux.Handle(shoalv1connect.NewLocalHandler(&localAPI{a}, peer.CompressLarge()))
+		mux.Handle(shoalv1connect.NewLocalHandler(&localAPI{a}, peer.CompressLarge(),
+			connect.WithInterceptors(a.cfg.gate.Interceptor(nil))))
 		// Who may use the socket may look where the agent's time goes.
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
@@ -97,6 +98,10 @@ type Config struct {
 	// Socket; empty: there is none.
 	DockerSocket string
 	Docker       http.Handler
+	// DockerFor makes the servers of Docker's API for users, and for tasks whose API is read-only.
+	DockerFor DockerServers
+	// gate is set by New.
+	gate *gate.Gate
 	// DockerFindings tells what keeps containers of Docker Engine off the networks; nil: none are served.
 	DockerFindings func() []string
 	// DockerOptional has the agent run without the DockerSocket if it can't listen there.

@@ -4,8 +4,12 @@ import (
 	"context"
 	"sync"
 
+	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 )
+
+// DockerServers make servers of Docker's API.
+type DockerServers = gate.Docker
 
 // serveDocker serves Docker's API until ctx ends, with its connections that were taken over.
 func (a *Agent) serveDocker(ctx context.Context, wg *sync.WaitGroup) error {

@@ -54,7 +54,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 	})
 	m.peer = peer.New(peer.Config{
 		Credentials: m.creds, Standing: m.directory.Standing, Log: m.log,
-		Own: netip.AddrPortFrom(id.Addr, uint16(id.ControlPort)), OwnAt: addr,
+		Own: netip.AddrPortFrom(id.Addr, uint16(id.ControlPort)), OwnAt: addr, Users: m.cfg.gate,
 	})
 	m.fwd = control.NewForwarder(control.ForwarderConfig{
 		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Log: m.log,
@@ -144,7 +144,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
-		Journal: m.journal, Log: m.log,
+		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Journal: m.journal, Log: m.log,
 	})
 	m.taskNode = tasknode.New(tasknode.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
@@ -196,7 +196,8 @@ func (m *member) buildAPI() {
 		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
 		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
-		RouteStats: m.proxy.RouteStats, AimProxy: m.proxy.Aim,
+		RouteStats: m.proxy.RouteStats, AimProxy: m.proxy.Aim, Dial: m.cfg.Dial,
+		Check:  m.cfg.gate.Interceptor(m.tasks.Find),
 		Doctor: func(ctx context.Context) *shoalv1.DoctorResponse { return m.doctor(ctx, false) },
 		Locate: m.directory.ControlAddr, Nodes: m.byID.Transport, Log: m.log,
 	})

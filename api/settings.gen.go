@@ -182,6 +182,7 @@ func plainContainer(in *spec.Container) *shoalv1.Container {
 		Groups:         in.Groups,
 		Init:           in.Init,
 		HostNamespaces: in.HostNamespaces,
+		Api:            in.API,
 	}
 }
 
@@ -204,6 +205,7 @@ func toPlainContainer(in *shoalv1.Container) spec.Container {
 		Groups:         in.GetGroups(),
 		Init:           in.GetInit(),
 		HostNamespaces: in.GetHostNamespaces(),
+		API:            in.GetApi(),
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -32,7 +33,12 @@ type Client struct {
 
 // New returns a client for the agent at a socket. It doesn't connect yet.
 func New(socket string) *Client {
-	h, o := peer.UnixClient(socket), connect.WithInterceptors(settle{}, explain{socket}, again{new(atomic.Bool)})
+	return Through(socket, access.As(peer.UnixClient(socket), access.Actor{}))
+}
+
+// Through returns a client that sends its requests through h. socket says in errors where the agent is.
+func Through(socket string, h connect.HTTPClient) *Client {
+	o := connect.WithInterceptors(settle{}, explain{socket}, again{new(atomic.Bool)})
 	return &Client{socket, shoalv1connect.NewControlClient(h, "http://shoal", o), shoalv1connect.NewNodeClient(h, "http://shoal", o), shoalv1connect.NewLocalClient(h, "http://shoal", o)}
 }
 

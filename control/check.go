@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -31,7 +32,10 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		}
 		result := &shoalv1.CheckChangesResponse_Result{}
 		var refusal *connect.Error
-		if result.ReplacesTasks, err = s.try(st, ch); errors.As(err, &refusal) {
+		if err = s.mayChange(ctx, st, ch); err == nil {
+			result.ReplacesTasks, err = s.try(st, ch)
+		}
+		if errors.As(err, &refusal) {
 			result.Code, result.Error = uint32(refusal.Code()), refusal.Message()
 		} else if err != nil {
 			return nil, err
@@ -39,6 +43,19 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		resp.Results = append(resp.Results, result)
 	}
 	return connect.NewResponse(resp), nil
+}
+
+// mayChange refuses a change that goes beyond the caller's stacks, and records that.
+func (s *service) mayChange(ctx context.Context, st *state.State, ch *shoalv1.Change) error {
+	u := userOf(ctx)
+	if u.Role != spec.RoleDeploy {
+		return nil
+	}
+	err := asRPCError(rights.Of(st, u).CheckChange(ch))
+	if connect.CodeOf(err) == connect.CodePermissionDenied {
+		_ = s.m.record(ctx, refusedChange(st, actOf(ctx), ch, err), nil) // the change is refused either way
+	}
+	return err
 }
 
 // try does to a copy of the state what Propose would do to the real one. It reports whether the

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/peer"
 )
@@ -180,9 +179,7 @@ func patient(c *peer.Conn) net.Conn {
 		if raw, ok := t.NetConn().(*net.TCPConn); ok {
 			_ = raw.SetWriteBuffer(sendBuffer)
 			if rc, err := raw.SyscallConn(); err == nil {
-				_ = rc.Control(func(fd uintptr) {
-					_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(unackedTimeout.Milliseconds()))
-				})
+				_ = rc.Control(func(fd uintptr) { setUnackedTimeout(fd, unackedTimeout) })
 			}
 		}
 	}

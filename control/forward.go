@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -122,13 +123,14 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case caller.Kind == peer.Stranger:
 		if !f.cfg.Peer.MayTry(caller.Addr) {
-			_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("too many wrong join tokens came from %s: wait a few seconds, then try again with the right one", caller.Addr)))
+			_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("too many wrong join tokens or invitations came from %s: wait a few seconds, then try again with the right one", caller.Addr)))
 			return
 		}
 		if m == nil {
 			_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeFailedPrecondition, errors.New("this node is a worker: join through a manager")))
 			return
 		}
+		access.Actor{Name: "unknown", Source: caller.Addr.String()}.Set(r.Header)
 		defer func() {
 			if answer(w.Header()).wrongToken() {
 				f.cfg.Peer.WrongToken(caller.Addr)
@@ -472,7 +474,8 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 // the same again.
 func repeatable(path string) bool {
 	verb := peer.Verb(path)
-	if slices.Contains([]string{"ShowProxy", "ShowRouteCA", "ProxyCertificates", "ProxyChallenges"}, verb) {
+	if slices.Contains([]string{"ShowProxy", "ShowRouteCA", "ProxyCertificates", "ProxyChallenges", "ShowLogin",
+		"CheckPageToken", "AcceptInvitation", "RenewLogin", "RecordAudit", "Authorize", "ReadView"}, verb) {
 		return true
 	}
 	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "SyncVolumes", "TaskBlobs", "CheckEndpoints", "CheckChanges", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)

@@ -106,6 +106,7 @@ type Manager struct {
 	store *store
 
 	canaryCounts canary.Tally
+	refusals     budgets // by account of the audit log
 
 	removal sync.RWMutex // keeps removeNode and refreshNode apart
 
@@ -498,7 +499,7 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if err != nil {
 		return state.Result{}, err
 	}
-	b, err := state.Encode(c.Stamped(level))
+	b, err := state.Encode(audited(ctx, c, level).Stamped(level))
 	if err != nil {
 		return state.Result{}, rpcError(err)
 	}
@@ -567,6 +568,8 @@ func rpcError(err error) error {
 // Handler serves the Control service. On a manager that does not lead every call
 // fails with CodeUnavailable.
 func (m *Manager) Handler() http.Handler {
-	_, h := shoalv1connect.NewControlHandler(&service{m}, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand), connect.WithInterceptors(peer.Owner{}, known{m}))
+	s := &service{m}
+	_, h := shoalv1connect.NewControlHandler(s, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
+		connect.WithInterceptors(checker{s}, peer.Owner{}, known{m}))
 	return h
 }

@@ -25,6 +25,9 @@ func (s *service) specIn(st *state.State, in *shoalv1.ServiceSpec) (spec.Service
 		}
 	}
 	if err == nil {
+		err = sp.Task.TakeAPILabel(sp.Labels)
+	}
+	if err == nil {
 		err = s.prepareRoutes(st, &sp)
 	}
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/durable"
@@ -187,11 +186,11 @@ func replaceStore(cfg ManagerConfig, st *state.State, term uint64) error {
 
 // exchange puts a in the place of b, and what is there in the place of a.
 func exchange(a, b string) error {
-	err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
+	err := swapFiles(a, b)
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, unix.ENOENT):
+	case errors.Is(err, os.ErrNotExist):
 		return os.Rename(a, b)
 	}
 	// A file system that can't: with a moment in which there is none.

@@ -301,6 +301,9 @@ func (s *service) CreateTask(ctx context.Context, req *connect.Request[shoalv1.C
 		return nil, invalid(err)
 	}
 	ts, err := api.ToTaskSpec(req.Msg.Spec)
+	if err == nil {
+		err = ts.TakeAPILabel(nil)
+	}
 	if err != nil {
 		return nil, invalid(err)
 	}

@@ -23,7 +23,8 @@ func (s *service) ShowCluster(
 	err := s.read(func(st *state.State) error {
 		c, _ := st.Cluster()
 		set := st.Settings()
-		resp.Cluster = clusterInfo(c)
+		key, _ := st.UnlockKey()
+		resp.Cluster, resp.Autolock = clusterInfo(c), new(key != "")
 		resp.Settings = &shoalv1.ClusterSettings{
 			TaskHistory: new(set.History()), SnapshotEntries: set.SnapshotEntries, TrailingEntries: set.TrailingEntries,
 			Docker: set.Docker, Version: set.Version, UpdatedMs: set.Updated,

@@ -71,7 +71,7 @@ func (s *service) ListVolumes(_ context.Context, req *connect.Request[shoalv1.Li
 		if req.Msg.Copies {
 			for _, c := range st.VolumeCopies() {
 				resp.Copies = append(resp.Copies, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName,
-					Empty: c.Empty, Mounted: c.Mounted, Writers: c.Writers})
+					Empty: c.Empty, Mounted: c.Mounted, Writers: c.Writers, Stack: c.Stack})
 			}
 		}
 		for _, m := range st.Moves() {
@@ -169,6 +169,9 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 			var list []state.FoundVolume
 			for _, v := range r.Volumes {
 				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted(), Created: v.GetCreatedMs()})
+				if st.Level() >= spec.LevelUsers {
+					list[len(list)-1].Stack = clip(v.GetStack(), maxWord)
+				}
 			}
 			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)
 		}

@@ -69,6 +69,9 @@ func toServiceSpec(in swarm.ServiceSpec) (out spec.ServiceSpec, warnings []strin
 			return out, nil, err
 		}
 	}
+	if err := out.Task.TakeAPILabel(in.Labels); err != nil {
+		return out, nil, err
+	}
 	if err := setResources(&out.Task.Resources, t.Resources, warn); err != nil {
 		return out, nil, err
 	}

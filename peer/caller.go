@@ -20,6 +20,8 @@ const (
 	// node list with it.
 	Worker
 	Manager
+	// User has shown the key of a user, or one that looks like it. Its ID is the key's. See [UserHost].
+	User
 	// Removed has shown a certificate, and is no longer on the node list: it may
 	// do nothing, but is told why.
 	Removed Who = 1 << 7
@@ -42,6 +44,8 @@ func (w Who) String() string {
 		return "worker"
 	case Manager:
 		return "manager"
+	case User:
+		return "user"
 	case Removed:
 		return "removed node"
 	}
@@ -100,7 +104,7 @@ type Standing func(id string) (role string, index uint64)
 // counts, which is the lesser role; a certificate newer than the list counts
 // alone.
 func (s Standing) judge(c Caller) (Caller, error) {
-	if c.Kind == Stranger || c.Kind == Local {
+	if c.Kind == Stranger || c.Kind == Local || c.Kind == User {
 		return c, nil
 	}
 	c.Kind = kindOf(c.certRole)

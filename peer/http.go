@@ -120,7 +120,12 @@ func (p *Peer) guard(next http.Handler) http.Handler {
 			p.deny(w, r, connect.CodeUnauthenticated, err)
 			return
 		}
+		next := next
+		r.URL.Path = strings.TrimPrefix(r.URL.Path, UserPrefix)
 		rule, ok := ruleOf(r.URL.Path)
+		if c.Kind == User {
+			next, rule.Who, ok = p.cfg.Users, User, true
+		}
 		switch {
 		case !ok:
 			p.deny(w, r, connect.CodeUnimplemented, fmt.Errorf("there is no such API method: %q", r.URL.Path))
@@ -150,6 +155,8 @@ func callsOf(c Caller) int {
 		return 64
 	case Manager:
 		return 1024
+	case User:
+		return 256
 	case Local:
 		return 0
 	}

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -53,6 +54,8 @@ type Config struct {
 	// Own is the control address that this node advertises, OwnAt where it listens: a NAT
 	// may lead the one to the other only for others.
 	Own, OwnAt netip.AddrPort
+	// Users serves the connections of users; nil: they are strangers.
+	Users UserHost
 }
 
 // Peer is this node among the others: all connections between nodes, both ways,
@@ -289,7 +292,10 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 	cfg := p.tlsConfig(ProtoAPI, ProtoRaft, protoHTTP)
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if cs.NegotiatedProtocol != ProtoAPI && cs.NegotiatedProtocol != ProtoRaft {
-			return nil // a stranger
+			if key := p.userOf(cs); key != "" {
+				caller.Kind, caller.ID = User, key
+			}
+			return nil // a user, or a stranger
 		}
 		if len(cs.PeerCertificates) == 0 {
 			if cs.NegotiatedProtocol == ProtoRaft {
@@ -314,7 +320,10 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		}
 		return nil
 	}
-	conn := tls.Server(raw, cfg)
+	conn := tls.Server(raw, &tls.Config{
+		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return p.forUsers(cfg, hello), nil },
+	})
 	// The whole of a handshake has this time, however slowly it comes.
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
@@ -324,9 +333,10 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 	}
 	_ = raw.SetDeadline(time.Time{})
 	c := &Conn{Conn: conn, p: p, caller: caller, accepted: true}
+	unknown := caller.Kind == User && !p.cfg.Users.Knows(caller.ID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if caller.Kind == Stranger || caller.Kind == Removed {
+	if caller.Kind == Stranger || caller.Kind == Removed || unknown {
 		c.source = source
 		p.conns[c] = struct{}{}
 		// HTTP sets deadlines of its own: this one can't be moved.
@@ -401,7 +411,7 @@ func dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*tls.Conn, erro
 		raw.Close()
 		return nil, &HandshakeError{addr, err}
 	}
-	if got := conn.ConnectionState().NegotiatedProtocol; got != cfg.NextProtos[0] {
+	if got := conn.ConnectionState().NegotiatedProtocol; !slices.Contains(cfg.NextProtos, got) {
 		raw.Close()
 		return nil, &HandshakeError{addr, fmt.Errorf("it doesn't support %s", cfg.NextProtos[0])}
 	}

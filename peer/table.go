@@ -73,11 +73,26 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/RotateEncryption":  users(),
 	"/shoal.v1.Control/UnlockKey":         users(),
 	"/shoal.v1.Control/SaveSnapshot":      users(),
+
+	"/shoal.v1.Control/CreateUser":     users(),
+	"/shoal.v1.Control/UpdateUser":     users(),
+	"/shoal.v1.Control/ListUsers":      users(),
+	"/shoal.v1.Control/RemoveUser":     users(),
+	"/shoal.v1.Control/RenewLogin":     users(),
+	"/shoal.v1.Control/ShowLogin":      users(),
+	"/shoal.v1.Control/ShowPageToken":  users(),
+	"/shoal.v1.Control/CheckPageToken": users(),
+	"/shoal.v1.Control/ListAudit":      users(),
+	"/shoal.v1.Control/RecordAudit":    own(),
+	"/shoal.v1.Control/Authorize":      own(),
+	"/shoal.v1.Control/ReadView":       own(), // the leader also checks that the node runs such a task
+
 	// Every node has the list of nodes in its assignment.
 	"/shoal.v1.Control/ListNodes": {Who: Nodes, Body: maxBody},
 
 	// A manager calls it on behalf of a stranger that asked it and not the leader.
-	"/shoal.v1.Control/JoinNode": {Who: Stranger | Manager, Body: 64 << 10},
+	"/shoal.v1.Control/JoinNode":         {Who: Stranger | Manager, Body: 64 << 10},
+	"/shoal.v1.Control/AcceptInvitation": {Who: Stranger | Manager, Body: 64 << 10},
 
 	"/shoal.v1.Control/RenewCertificate": own(),
 	"/shoal.v1.Control/AdmitManager":     {Who: Manager | Local, Body: maxBody}, // of itself
@@ -100,6 +115,7 @@ var Table = map[string]Rule{
 	"/shoal.v1.Control/ProxyChallenges":   own(),
 
 	"/shoal.v1.Node/Exec":         {Who: Users},
+	"/shoal.v1.Node/Forward":      {Who: Users},
 	"/shoal.v1.Node/Copy":         {Who: Users},
 	"/shoal.v1.Node/ImageList":    {Who: Users},
 	"/shoal.v1.Node/ImagePull":    {Who: Users},

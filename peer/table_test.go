@@ -35,12 +35,13 @@ func TestTableIsWhole(t *testing.T) {
 // TestWhoMay lists what the weak may do: it is little, and stays so.
 func TestWhoMay(t *testing.T) {
 	for who, want := range map[Who][]string{
-		Stranger: {"/shoal.v1.Control/JoinNode"},
+		Stranger: {"/shoal.v1.Control/JoinNode", "/shoal.v1.Control/AcceptInvitation"},
 		Worker: {"/shoal.v1.Control/Assignments", "/shoal.v1.Control/LeaveNode", "/shoal.v1.Control/ListNodes", "/shoal.v1.Control/RenewCertificate",
 			"/shoal.v1.Control/Report", "/shoal.v1.Control/TaskBlobs", "/shoal.v1.Control/CheckEndpoints", "/shoal.v1.Control/FindImage", "/shoal.v1.Node/ImageRead", LeaderPath,
 			"/shoal.v1.Control/ListAttachable", "/shoal.v1.Control/ListAttached", "/shoal.v1.Control/ChangeAttached", "/shoal.v1.Control/OfferAddress",
 			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Control/ChangeOwnTask",
-			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges"},
+			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges",
+			"/shoal.v1.Control/RecordAudit", "/shoal.v1.Control/Authorize", "/shoal.v1.Control/ReadView"},
 		Removed: {},
 	} {
 		may := map[string]bool{}

@@ -97,9 +97,15 @@ type DockerServer interface {
 func (b Box) Mounts() []spec.Mount {
 	out := slices.Clone(b.Spec.Mounts)
 	for i, m := range out {
-		if m.Type == spec.MountBind && slices.Contains(b.Docker, m.Source) {
+		if m.Type == spec.MountBind && slices.Contains(b.Docker, m.Source) || b.Spec.API != "" && m.OfDockerSocket() {
 			out[i].Source = filepath.Join(b.Dir, DockerSocket)
 		}
+	}
+	if b.Spec.API != "" && !slices.ContainsFunc(out, func(m spec.Mount) bool {
+		return m.OfDockerSocket() || m.At(spec.DockerSocketPath)
+	}) {
+		out = append(out,
+			spec.Mount{Type: spec.MountBind, Source: filepath.Join(b.Dir, DockerSocket), Target: spec.DockerSocketPath})
 	}
 	return out
 }

@@ -34,6 +34,8 @@ type Container struct {
 	Init        bool              `json:"init,omitempty"`         // an init reaps what the program leaves behind
 	// HostNamespaces are those of the node that the container has in place of its own: pid, ipc, uts.
 	HostNamespaces []string `json:"host_namespaces,omitempty" level:"5"`
+	// API is APIReadOnly or empty.
+	API string `json:"api,omitempty" level:"12"`
 }
 
 // When an image is fetched, in the words of docker run --pull.
@@ -99,6 +101,8 @@ func (c Container) onlyImages() string {
 		return "--init"
 	case len(c.HostNamespaces) > 0:
 		return "--" + c.HostNamespaces[0]
+	case c.API != "":
+		return "--api"
 	}
 	return ""
 }
@@ -118,6 +122,9 @@ func (c Container) validate() error {
 	case "", PullMissing, PullAlways, PullNever:
 	default:
 		return fmt.Errorf("pull policy %q: use always, missing or never", c.Pull)
+	}
+	if c.API != "" && c.API != APIReadOnly {
+		return fmt.Errorf("API %.80q is unknown: use %s", c.API, APIReadOnly)
 	}
 	for _, e := range c.Entrypoint {
 		if strings.ContainsRune(e, 0) {

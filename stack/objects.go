@@ -21,8 +21,8 @@ import (
 
 // Labels that 'docker stack' gives what it makes.
 const (
-	LabelStack = "com.docker.stack.namespace" // of all that belongs to a stack
-	LabelImage = "com.docker.stack.image"     // of a service: its image as the file has it
+	LabelStack = spec.LabelStack          // of all that belongs to a stack
+	LabelImage = "com.docker.stack.image" // of a service: its image as the file has it
 )
 
 // Objects are things that a cluster is to have, in the words of Docker's API, in which

@@ -77,7 +77,6 @@ func TestDockerLines(t *testing.T) {
 		"container":                                    "'shoal ps'",
 		"plugin install x":                             "no plugins",
 		"builder prune -a":                             "'shoal image'",
-		"context use x":                                "--socket",
 		"system prune --volumes":                       "'shoal net prune'",
 		"system df -v":                                 "'shoal volume ls'",
 		"swarm join-token --rotate worker":             "'shoal token show worker'",

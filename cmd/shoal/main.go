@@ -6,38 +6,16 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/cni"
-	proxy "github.com/shoalnet/shoal/internal/proxy/process"
-	"github.com/shoalnet/shoal/runtime/attached"
-	"github.com/shoalnet/shoal/runtime/container"
-	"github.com/shoalnet/shoal/runtime/process"
 )
 
 func main() {
-	// The helpers of a task are this binary, too: they never come back here.
-	if handled, code := process.Dispatch(os.Args); handled {
-		os.Exit(code)
-	}
-	if handled, code := container.Dispatch(os.Args); handled {
-		os.Exit(code)
-	}
-	if handled, code := attached.Dispatch(os.Args); handled {
-		os.Exit(code)
-	}
-	if handled, code := proxy.Dispatch(os.Args); handled {
-		os.Exit(code)
-	}
-	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)
-	if handled, code := cni.Dispatch(os.Args, versionString(), socket); handled {
-		os.Exit(code)
-	}
+	runHelper()
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	root := commandTree(os.Stdin, os.Stdout, os.Stderr)
 	stop := exitAfterSignal(ctx, cancel, root, os.Args[1:])

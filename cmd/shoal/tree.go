@@ -1,23 +1,18 @@
 package main
 
 import (
-	"cmp"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/addresscmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/clustercmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/contextcmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/forwardcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/imagecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/inspectcmd"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/agentcmd"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/cnicmd"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/snapshotcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logscmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/mancmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/networkcmd"
@@ -25,9 +20,11 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/routecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/secretcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/servicecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/snapshotcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/stackcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/uicmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/usercmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/volumecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/watchcmd"
 )
@@ -53,17 +50,18 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 		// Without it cobra shows the help and succeeds, whatever is asked for.
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.PersistentFlags().StringVar(&c.Socket, "socket", cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket), "unix socket of the agent (or set $SHOAL_SOCKET)")
+	c.GlobalFlags(root)
 	root.SetFlagErrorFunc(cli.FlagError)
 	net := networkcmd.New(c)
-	net.AddCommand(cnicmd.New(c))
-	root.AddCommand(agentcmd.New(c), labcmd.New(c), snapshotcmd.New(c))
+	addNodeCommands(c, root, net)
+	root.AddCommand(snapshotcmd.New(c), forwardcmd.New(c))
 	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
 	root.AddCommand(addresscmd.New(c), routecmd.New(c))
 	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))
 	root.AddCommand(slices.Concat(
-		clustercmd.Commands(c, agent.OwnAddr), taskcmd.Commands(c), imagecmd.Commands(c),
+		clustercmd.Commands(c, ownAddr), taskcmd.Commands(c), imagecmd.Commands(c),
 		secretcmd.Commands(c), stackcmd.Commands(c), watchcmd.Commands(c),
+		contextcmd.Commands(c), usercmd.Commands(c),
 	)...)
 	finish(root)
 	return root

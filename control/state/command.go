@@ -23,6 +23,9 @@ const MaxCommand = 4 << 20
 type Command struct {
 	// Rules are those that the command is judged by, see [Command.Stamped].
 	Rules int `json:"rules,omitempty"`
+	// Audit is no kind of command. It is added to the audit log with the command's outcome, so that the log has every
+	// change that was made.
+	Audit *AuditRecord `json:"audit,omitempty" level:"12"`
 
 	InitCluster   *InitCluster   `json:"init_cluster,omitempty"`
 	CreateNetwork *CreateNetwork `json:"create_network,omitempty"`
@@ -74,6 +77,9 @@ type Command struct {
 	OpenCluster   *OpenCluster   `json:"open_cluster,omitempty" level:"10"`
 
 	ChangeAddress *ChangeAddress `json:"change_address,omitempty" level:"11"`
+
+	ChangeUser  *ChangeUser  `json:"change_user,omitempty" level:"12"`
+	RecordAudit *RecordAudit `json:"record_audit,omitempty" level:"12"`
 }
 
 // Cluster is what is fixed at init.
@@ -338,6 +344,7 @@ func Decode(b []byte) (Command, error) {
 // Kind names the kind of command that is set, like "CreateNetwork"; "" when
 // none or more than one is.
 func (c Command) Kind() string {
+	c.Audit = nil
 	v, kind := reflect.ValueOf(c), ""
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Kind() == reflect.Pointer && !f.IsNil() {

@@ -47,7 +47,8 @@ type NotFoundError struct {
 
 func (e *NotFoundError) Error() string {
 	s := fmt.Sprintf("no such %s: %s", e.Kind, e.Ref)
-	if cmd, ok := map[string]string{"network": "net ls", "service": "svc ls", "task": "ps -a", "node": "node ls"}[e.Kind]; ok {
+	if cmd, ok := map[string]string{"network": "net ls", "service": "svc ls", "task": "ps -a", "node": "node ls",
+		"user": "user ls"}[e.Kind]; ok {
 		s += ": 'shoal " + cmd + "' lists all of them"
 	}
 	return s

@@ -218,6 +218,12 @@ func everyKind(c *cluster) {
 		c.must(Command{UpdateCluster: &UpdateCluster{Settings: Settings{TaskHistory: new(int64(2))}}})
 		refuse(Command{OpenCluster: &OpenCluster{}})
 	}
+	if c.level >= 11 {
+		refuse(Command{JudgeCanary: &JudgeCanary{Service: "nosuch", Round: 1, Now: c.now}})
+		c.must(Command{UpdateProxy: &UpdateProxy{}})
+		c.must(Command{ChangeCertificates: &ChangeCertificates{}})
+		refuse(Command{ChangeAddress: &ChangeAddress{Ref: "nosuch", Remove: true}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

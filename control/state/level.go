@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 11
+const Level = 12
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -37,6 +37,7 @@ var Levels = []string{
 	10: "containers that keep what Docker's clients posted, and take ports and addresses at their start; volume plugins; " +
 		"the log drivers none, journald and syslog; settings of the cluster; reserved addresses",
 	11: "floating addresses; routes and their certificates; canaries",
+	12: "users and their roles; the audit log; read-only APIs of containers",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

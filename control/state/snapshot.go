@@ -43,6 +43,9 @@ type snapshot struct {
 
 	Proxy        ProxySettings        `json:"proxy,omitzero" level:"11"`
 	Certificates certificatesSnapshot `json:"certificates,omitzero" level:"11"`
+
+	Users []spec.User   `json:"users,omitempty" level:"12"`
+	Audit []AuditRecord `json:"audit,omitempty" level:"12"`
 }
 
 type networkSnapshot struct {
@@ -100,7 +103,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 		out.Blobs = append(out.Blobs, *s.blobs[id])
 	}
 	out.Volumes, out.Moves = s.volumes.snapshot()
-	out.Addresses = s.addresses
+	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
@@ -182,6 +185,9 @@ func restore(b []byte) (*State, error) {
 	s.trust, s.settings = in.Trust, in.Settings
 	s.proxy, s.certificates, s.routing.from = in.Proxy, in.Certificates.restore(), s.index
 	if err := s.restoreAddresses(in.Addresses); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(s.users.restore(in.Users), s.audit.restore(in.Audit)); err != nil {
 		return nil, err
 	}
 	for _, ns := range in.Networks {

@@ -28,6 +28,9 @@ type State struct {
 	volumes    ledger
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
+	users users
+	audit auditLog
+
 	proxy        ProxySettings
 	certificates certificates
 	routing      routing // an index; not part of a snapshot
@@ -133,6 +136,7 @@ type Result struct {
 	Blob    *spec.Blob
 	Move    *spec.VolumeMove
 	Address *spec.Address
+	User    *spec.User
 	Applied int // of Schedule: operations carried out
 	Skipped int // of Schedule: operations whose precondition no longer held
 }
@@ -146,7 +150,7 @@ func New() *State {
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
 		taskNames: map[string]string{}, taskFolds: map[string]int{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
 		everywhere: map[string]bool{}, svcFolds: map[string]int{}, standalone: map[string]*task{}, position: map[string]int{},
-		volumes: newLedger(),
+		volumes: newLedger(), users: newUsers(), audit: newAuditLog(),
 	}
 }
 
@@ -475,7 +479,7 @@ func (t *task) holder() string { return "task " + t.Name }
 func (v *service) holder() string { return "service " + v.Spec.Name }
 
 // Apply carries one command out. It never panics; a command that is refused
-// changes nothing but Index. The index must grow with each call.
+// changes nothing but Index and the audit log. The index must grow with each call.
 func (s *State) Apply(index uint64, c Command) Result {
 	s.index, s.rules, s.marked = index, c.Rules, s.marked[:0]
 	defer s.reindex()
@@ -490,6 +494,9 @@ func (s *State) Apply(index uint64, c Command) Result {
 	r := s.dispatch(c)
 	if r.Err == nil && c.releasesBlobs() {
 		s.sweepBlobs()
+	}
+	if c.Audit != nil {
+		s.auditCommand(*c.Audit, r.Err)
 	}
 	return r
 }
@@ -568,6 +575,10 @@ func (s *State) dispatch(c Command) Result {
 		return s.updateCluster(c.UpdateCluster)
 	case c.ChangeAddress != nil:
 		return s.changeAddress(c.ChangeAddress)
+	case c.ChangeUser != nil:
+		return s.changeUser(c.ChangeUser)
+	case c.RecordAudit != nil:
+		return s.recordAudit(c.RecordAudit)
 	case c.OpenCluster != nil:
 		return s.openCluster(c.OpenCluster)
 	case c.RaiseLevel != nil:

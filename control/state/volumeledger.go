@@ -43,6 +43,8 @@ type volumeCopy struct {
 	// Removed is the name of its node, if that was removed from the cluster. A replica still waits for it.
 	Removed string `json:"removed,omitempty" level:"8"`
 	Version uint64 `json:"version,omitempty" level:"8"`
+	// Stack is the one that its labels name.
+	Stack string `json:"stack,omitempty" level:"12"`
 }
 
 func newLedger() ledger {

@@ -18,13 +18,15 @@ type VolumeCopy struct {
 	Node, NodeName string
 	Empty, Mounted bool
 	Writers        []string // names of the services whose replicas return to it
+	Stack          string   // that its labels name
 }
 
 // VolumeCopies returns the copies of all volumes, by name, then by the node's name.
 func (s *State) VolumeCopies() (out []VolumeCopy) {
 	for _, vol := range s.volumes.byName {
 		for _, c := range vol.copies {
-			out = append(out, VolumeCopy{vol.name, c.Node, s.copyNode(c), c.Empty, c.Mounted, s.writers(vol, c.Node)})
+			out = append(out,
+				VolumeCopy{vol.name, c.Node, s.copyNode(c), c.Empty, c.Mounted, s.writers(vol, c.Node), c.Stack})
 		}
 	}
 	slices.SortFunc(out, func(a, b VolumeCopy) int {

@@ -30,6 +30,7 @@ type FoundVolume struct {
 	Empty   bool   `json:"empty,omitempty" level:"8"`
 	Mounted bool   `json:"mounted,omitempty" level:"8"`
 	Created int64  `json:"created,omitempty" level:"8"` // Unix milliseconds
+	Stack   string `json:"stack,omitempty" level:"12"`  // that its labels name
 }
 
 // VolumesIndex returns the index of the last change to a node's copies or moves. It returns 0 if the managers don't
@@ -83,7 +84,8 @@ func (s *State) isNews(node string, index uint64, f FoundVolume, held map[string
 			return m.Version > index && (m.From == node || m.To == node) && slices.Contains(m.Volumes, f.Name)
 		})
 	}
-	return c.Version <= index && (c.Mounted != f.Mounted || c.Created != f.Created || c.Empty != f.Empty && !held[f.Name])
+	return c.Version <= index &&
+		(c.Mounted != f.Mounted || c.Created != f.Created || c.Stack != f.Stack || c.Empty != f.Empty && !held[f.Name])
 }
 
 // isGone reports whether the ledger has to forget a copy that its node doesn't list.
@@ -115,7 +117,7 @@ func (s *State) reportVolumes(c *ReportVolumes) Result {
 		if here.Created != 0 && here.Created != f.Created && here.hasData() {
 			s.noteRecreated(vol, n)
 		}
-		if here.Mounted, here.Created = f.Mounted, f.Created; !held[f.Name] {
+		if here.Mounted, here.Created, here.Stack = f.Mounted, f.Created, f.Stack; !held[f.Name] {
 			here.Empty = f.Empty
 		}
 		if !known && here.hasData() {

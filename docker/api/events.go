@@ -56,7 +56,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	send := func(e event) error {
 		writing.Lock()
 		defer writing.Unlock()
-		if !selects(f, e) {
+		if !selects(f, e) || s.readOnly && !discovers(e) {
 			return nil
 		}
 		_, err := w.Write(compact(e))
@@ -93,7 +93,7 @@ func (s *Server) followEvents(ctx context.Context, since, until time.Time, send 
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() {
-		for from := since; ; {
+		for from := since; !s.readOnly; {
 			if m, err := s.info(cluster); err == nil && isManager(m) {
 				err := s.readEvents(cluster, true, from, until, func(e event) error {
 					from = time.Unix(0, e.TimeNano+1)

@@ -17,6 +17,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -182,7 +183,7 @@ func (x *session) commandLine() string {
 // has sent all that it will, and output goes on then: a client that is gone is seen by writes.
 func serving(r *http.Request) context.Context {
 	if srv, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && srv.BaseContext != nil {
-		return srv.BaseContext(nil)
+		return access.Attribute(srv.BaseContext(nil), access.Attributed(r.Context()))
 	}
 	return context.WithoutCancel(r.Context())
 }

@@ -42,6 +42,8 @@ type Server struct {
 	mux     *http.ServeMux
 	execs   execs
 
+	readOnly bool // see NewReadOnly
+
 	registries registries
 	alone      sync.Mutex // held while a node in no cluster gets ready for containers
 }

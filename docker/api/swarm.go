@@ -55,12 +55,21 @@ func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.Cl
 	if out.UpdatedAt.IsZero() {
 		out.UpdatedAt = out.CreatedAt
 	}
+	out.Spec.EncryptionConfig.AutoLockManagers, err = s.autolock(ctx)
+	return out, err
+}
+
+// autolock reports whether the managers are locked. Only older ones are asked for the key, which needs an admin.
+func (s *Server) autolock(ctx context.Context) (bool, error) {
+	shown, err := s.c.Control.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	if err == nil && shown.Msg.Autolock != nil {
+		return *shown.Msg.Autolock, nil
+	}
 	key, err := s.c.Control.UnlockKey(ctx, connect.NewRequest(&shoalv1.UnlockKeyRequest{}))
 	if err != nil {
-		return out, err
+		return false, err
 	}
-	out.Spec.EncryptionConfig.AutoLockManagers = key.Msg.Key != ""
-	return out, nil
+	return key.Msg.Key != "", nil
 }
 
 // tlsInfo is a root certificate as Docker's API has it.

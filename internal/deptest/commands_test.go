@@ -17,7 +17,8 @@ const (
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/defaults", "./internal/durable", "./internal/findings", "./internal/msgio", "./internal/registryauth",
-	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem",
+	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
+	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

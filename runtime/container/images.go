@@ -530,13 +530,16 @@ func (e *Executor) Load(ctx context.Context, r io.Reader, name string) (_ []stri
 		return nil, err
 	}
 	defer func() { done(err != nil) }()
-	imgs, err := c.Import(ctx, r, client.WithImageRefTranslator(translate), client.WithImageLabels(e.imageLabels("load", false)), client.WithImportPlatform(loadable{platforms.DefaultStrict()}), client.WithSkipMissing(),
+	imgs, err := e.importChecked(ctx, c, r, client.WithImageRefTranslator(translate), client.WithImageLabels(e.imageLabels("load", false)), client.WithImportPlatform(loadable{platforms.DefaultStrict()}), client.WithSkipMissing(),
 		client.WithDigestRef(func(d digest.Digest) string {
 			if name != "" {
 				return prefix
 			}
 			return prefix + "@" + d.String()
 		}), client.WithSkipDigestRef(func(n string) bool { return n != "" }))
+	if refused, ok := errors.AsType[refusedName](err); ok {
+		return nil, refused.error
+	}
 	if err != nil {
 		if noSpace(err) {
 			return nil, errFull

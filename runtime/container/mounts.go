@@ -52,7 +52,7 @@ func (e *Executor) mounts(ctx context.Context, c *client.Client, img client.Imag
 	m := &mounted{}
 	all := append(ownPlaces(b), userPlaces(b.Mounts())...)
 	var err error
-	if len(b.Spec.Mounts) == 0 {
+	if len(b.Mounts()) == 0 {
 		// Nothing of Shoal's own is in the way of another.
 		m.places, err = arrange(all, func(target string) (string, error) { return target, nil })
 	} else {

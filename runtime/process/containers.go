@@ -130,7 +130,7 @@ func (r *Runtime) DockerSocket(ctx context.Context, id string) (net.Listener, st
 	if _, err := r.Status(ctx, id); err != nil {
 		return nil, "", err
 	}
-	if b, _, err := r.box(id); err != nil || len(b.Docker) == 0 {
+	if b, _, err := r.box(id); err != nil || len(b.Docker) == 0 && b.Spec.API == "" {
 		return nil, "", err
 	}
 	_, files, err := r.call(id, request{Op: "docker"}, callTimeout)

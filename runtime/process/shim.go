@@ -176,7 +176,7 @@ func shimMain(args []string) int {
 	if err := open(); err != nil {
 		return fail(err)
 	}
-	if len(s.task.Docker) > 0 {
+	if len(s.task.Docker) > 0 || s.task.Spec.API != "" {
 		if s.docker, err = listenIn(s.dir, runtime.DockerSocket); err != nil {
 			return fail(fmt.Errorf("socket of Docker's API: %w", err))
 		}

@@ -8,12 +8,15 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/access"
 )
 
 // ServeDocker serves Docker's API at a socket until ctx ends, with its connections that were
 // taken over.
 func ServeDocker(ctx context.Context, wg *sync.WaitGroup, ln net.Listener, h http.Handler, log *slog.Logger) {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
+	srv.ConnContext = Identify(access.ViaDocker, nil)
 	wg.Go(func() {
 		if err := srv.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			log.Error("the socket of Docker's API closed", "error", err)

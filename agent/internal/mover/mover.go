@@ -237,7 +237,8 @@ func (m *Mover) answered(asked int, resp *shoalv1.SyncVolumesResponse) {
 func (m *Mover) list() (out []*shoalv1.VolumeCopy, marked []string, err error) {
 	all, err := m.cfg.Store.ListNamed()
 	for _, v := range all {
-		out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: v.Elsewhere(), CreatedMs: v.Created.UnixMilli()})
+		out = append(out, &shoalv1.VolumeCopy{Name: v.Name, Empty: v.Empty, Mounted: v.Elsewhere(), CreatedMs: v.Created.UnixMilli(),
+			Stack: spec.StackOf(v.Labels)})
 		if v.Move != "" {
 			marked = append(marked, v.Name)
 		}

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
 )
 
@@ -17,7 +18,11 @@ import (
 func (a *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	target, self := r.Header.Get(peer.NodeHeader), a.cfg.Self().NodeID
 	if target == "" || target == self {
-		a.local.ServeHTTP(w, r)
+		if access.Of(r.Header).User != "" {
+			a.forUsers.ServeHTTP(w, r)
+		} else {
+			a.local.ServeHTTP(w, r)
+		}
 		return
 	}
 	if c := peer.CallerFrom(r.Context()); c.Kind != peer.Local {
@@ -41,6 +46,9 @@ func forwardTo(target string, to http.RoundTripper) http.Handler {
 			FlushInterval: -1, // streams
 			Rewrite: func(p *httputil.ProxyRequest) {
 				p.Out.URL.Scheme, p.Out.URL.Host = "http", target
+				if access.Of(p.In.Header).User != "" {
+					p.Out.URL.Path, p.Out.URL.RawPath = peer.UserPrefix+p.In.URL.Path, ""
+				}
 				if p.In.ProtoMajor == 2 && p.Out.Body != nil {
 					p.Out.Body = &forwardedBody{Reader: p.Out.Body, close: sync.OnceValue(p.In.Body.Close)}
 				}

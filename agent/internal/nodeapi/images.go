@@ -29,8 +29,8 @@ func (a *Server) imageStore() (runtime.Images, error) {
 
 func imageError(err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, connect.CodeOf(err) == connect.CodePermissionDenied:
+		return err
 	case errors.Is(err, runtime.ErrNotFound), errors.Is(err, runtime.ErrNoImage), errors.Is(err, volume.ErrNotFound):
 		return connect.NewError(connect.CodeNotFound, err)
 	case errors.Is(err, runtime.ErrNoLogin):

@@ -5,7 +5,9 @@ package nodeapi
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/netip"
 
 	"connectrpc.com/connect"
 
@@ -67,6 +69,11 @@ type Config struct {
 	// Doctor runs the checks that need none of the cluster's lists.
 	Doctor func(context.Context) *shoalv1.DoctorResponse
 
+	// Dial connects from a named network namespace.
+	Dial func(ctx context.Context, netns, network string, to netip.AddrPort) (net.Conn, error)
+	// Check has the calls of users checked, and records calls for the audit log. Without it, users are refused.
+	Check connect.Interceptor
+
 	// Locate returns the control address of a node, or why it can't be called.
 	Locate func(node string) (string, error)
 	Nodes  http.RoundTripper // calls nodes by their IDs
@@ -78,14 +85,22 @@ type Server struct {
 	cfg      Config
 	ctx      context.Context
 	local    http.Handler
+	forUsers http.Handler
 	sessions sessions
 	lending  chan struct{} // holds one for each part of an image that is being sent to a node
 }
 
+// maxMessage bounds a user's message, in bytes.
+const maxMessage = 4 << 20
+
 // New returns a Server. Calls that wait for a task fail once ctx has ended.
 func New(ctx context.Context, cfg Config) *Server {
 	a := &Server{cfg: cfg, ctx: ctx, lending: make(chan struct{}, maxLent)}
-	_, a.local = shoalv1connect.NewNodeHandler(a, peer.CompressLarge(), connect.WithInterceptors(peer.Owner{}))
+	checks := connect.WithInterceptors(cfg.Check, peer.Owner{})
+	_, a.local = shoalv1connect.NewNodeHandler(a, peer.CompressLarge(), checks)
+	if a.forUsers = http.NotFoundHandler(); cfg.Check != nil {
+		_, a.forUsers = shoalv1connect.NewNodeHandler(a, peer.CompressLarge(), checks, connect.WithReadMaxBytes(maxMessage))
+	}
 	return a
 }
 

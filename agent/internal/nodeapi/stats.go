@@ -31,6 +31,7 @@ func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRe
 		})
 		return connect.NewResponse(resp), nil
 	}
+	resp.Machine = usage.Machine()
 	for id, st := range a.cfg.Tasks.Statuses() {
 		t, _, ok := a.cfg.Tasks.Find(id)
 		if !ok || st.PID == 0 || len(req.Msg.Tasks) > 0 && !slices.Contains(req.Msg.Tasks, id) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -37,21 +38,31 @@ func dockerSources(ms []spec.Mount, own string, usual []string) (out []string) {
 
 // serveDocker answers Docker's clients in a task at the socket that its shim holds, until the
 // task is released: it stays the same one when the agent is started again.
-func (r *runner) serveDocker(ctx context.Context) error {
+func (r *runner) serveDocker(ctx context.Context, t spec.Task) error {
 	d, ok := r.rt.(runtime.DockerServer)
-	if !ok || r.cfg.Docker == nil {
+	h := r.cfg.Docker
+	if t.Spec.API != "" {
+		if h = nil; r.cfg.ReadOnlyDocker != nil {
+			h = r.cfg.ReadOnlyDocker(t)
+		}
+	}
+	if !ok || h == nil {
 		return nil
 	}
 	ln, path, err := d.DockerSocket(ctx, r.id)
 	if err != nil || ln == nil {
 		return err
 	}
-	if err := listen.GiveToGroup(path, r.cfg.DockerGroup); err != nil {
+	if err = listen.GiveToGroup(path, r.cfg.DockerGroup); err == nil && t.Spec.API != "" {
+		err = os.Chmod(path, 0o666) // for any user of the container
+	}
+	if err != nil {
 		ln.Close()
 		return err
 	}
 	dctx, cancel := context.WithCancel(r.ctx)
 	r.stopDocker = cancel
-	listen.ServeDocker(dctx, &r.wg, ln, r.cfg.Docker, r.log.With("task", r.name()))
+	dctx = access.Attribute(dctx, access.Actor{Name: "task:" + t.Name, Via: access.ViaDocker})
+	listen.ServeDocker(dctx, &r.wg, ln, h, r.log.With("task", r.name()))
 	return nil
 }

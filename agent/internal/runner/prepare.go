@@ -42,7 +42,7 @@ func (r *runner) prepare(
 			return t, sb, err
 		}
 	}
-	if err := r.serveDocker(ctx); err != nil {
+	if err := r.serveDocker(ctx, t); err != nil {
 		return t, sb, fmt.Errorf("socket of Docker's API: %w", err)
 	}
 	return t, sb, nil
@@ -101,7 +101,7 @@ func (r *runner) create(ctx context.Context, t *spec.Task, shared *runner) (runt
 	if shared != nil {
 		shared.share(&rt)
 	}
-	if t.Spec.Image != "" && r.cfg.Docker != nil {
+	if t.Spec.Image != "" && r.cfg.Docker != nil && t.Spec.API == "" {
 		rt.Docker = dockerSources(t.Spec.Mounts, r.cfg.DockerSocket, usualDocker)
 	}
 	return r.rt.Create(ctx, rt)

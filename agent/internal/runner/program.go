@@ -212,7 +212,7 @@ func (r *runner) makeFiles(ctx context.Context, maker runtime.Maker, t spec.Task
 		return err
 	}
 	rt.Data = encodeTask(t, nil)
-	if r.cfg.Docker != nil {
+	if r.cfg.Docker != nil && rt.Spec.API == "" {
 		rt.Docker = dockerSources(rt.Spec.Mounts, r.cfg.DockerSocket, usualDocker)
 	}
 	return maker.Make(ctx, rt)

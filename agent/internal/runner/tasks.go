@@ -89,6 +89,8 @@ type Config struct {
 	Docker       http.Handler // answers Docker's clients in tasks; nil: nobody does
 	DockerSocket string       // of the agent; empty: it has none
 	DockerGroup  string       // that may use such sockets, too
+	// ReadOnlyDocker returns what answers in a task whose API is read-only. It may be nil, or return nil.
+	ReadOnlyDocker func(spec.Task) http.Handler
 
 	Journal *journal.Journal // may be nil
 	Log     *slog.Logger

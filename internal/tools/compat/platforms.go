@@ -10,7 +10,7 @@ import (
 // portable are the packages that build for macOS and Windows: those for programs, those that did in a release,
 // and the commands that only talk to an agent.
 var portable = append([]string{
-	"./client", "./api/...", "./spec",
+	"./client", "./api/...", "./spec", "./cmd/shoal",
 	"./gossip/gossiptest", "./reconcile/...", "./requests", "./ui/uitest",
 }, commands()...)
 

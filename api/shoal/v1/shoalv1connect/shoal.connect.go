@@ -152,6 +152,33 @@ const (
 	ControlUnlockKeyProcedure = "/shoal.v1.Control/UnlockKey"
 	// ControlSaveSnapshotProcedure is the fully-qualified name of the Control's SaveSnapshot RPC.
 	ControlSaveSnapshotProcedure = "/shoal.v1.Control/SaveSnapshot"
+	// ControlCreateUserProcedure is the fully-qualified name of the Control's CreateUser RPC.
+	ControlCreateUserProcedure = "/shoal.v1.Control/CreateUser"
+	// ControlUpdateUserProcedure is the fully-qualified name of the Control's UpdateUser RPC.
+	ControlUpdateUserProcedure = "/shoal.v1.Control/UpdateUser"
+	// ControlListUsersProcedure is the fully-qualified name of the Control's ListUsers RPC.
+	ControlListUsersProcedure = "/shoal.v1.Control/ListUsers"
+	// ControlRemoveUserProcedure is the fully-qualified name of the Control's RemoveUser RPC.
+	ControlRemoveUserProcedure = "/shoal.v1.Control/RemoveUser"
+	// ControlAcceptInvitationProcedure is the fully-qualified name of the Control's AcceptInvitation
+	// RPC.
+	ControlAcceptInvitationProcedure = "/shoal.v1.Control/AcceptInvitation"
+	// ControlRenewLoginProcedure is the fully-qualified name of the Control's RenewLogin RPC.
+	ControlRenewLoginProcedure = "/shoal.v1.Control/RenewLogin"
+	// ControlShowLoginProcedure is the fully-qualified name of the Control's ShowLogin RPC.
+	ControlShowLoginProcedure = "/shoal.v1.Control/ShowLogin"
+	// ControlShowPageTokenProcedure is the fully-qualified name of the Control's ShowPageToken RPC.
+	ControlShowPageTokenProcedure = "/shoal.v1.Control/ShowPageToken"
+	// ControlListAuditProcedure is the fully-qualified name of the Control's ListAudit RPC.
+	ControlListAuditProcedure = "/shoal.v1.Control/ListAudit"
+	// ControlCheckPageTokenProcedure is the fully-qualified name of the Control's CheckPageToken RPC.
+	ControlCheckPageTokenProcedure = "/shoal.v1.Control/CheckPageToken"
+	// ControlRecordAuditProcedure is the fully-qualified name of the Control's RecordAudit RPC.
+	ControlRecordAuditProcedure = "/shoal.v1.Control/RecordAudit"
+	// ControlAuthorizeProcedure is the fully-qualified name of the Control's Authorize RPC.
+	ControlAuthorizeProcedure = "/shoal.v1.Control/Authorize"
+	// ControlReadViewProcedure is the fully-qualified name of the Control's ReadView RPC.
+	ControlReadViewProcedure = "/shoal.v1.Control/ReadView"
 	// ControlRenewCertificateProcedure is the fully-qualified name of the Control's RenewCertificate
 	// RPC.
 	ControlRenewCertificateProcedure = "/shoal.v1.Control/RenewCertificate"
@@ -227,6 +254,8 @@ const (
 	NodeSignalProcedure = "/shoal.v1.Node/Signal"
 	// NodeCopyProcedure is the fully-qualified name of the Node's Copy RPC.
 	NodeCopyProcedure = "/shoal.v1.Node/Copy"
+	// NodeForwardProcedure is the fully-qualified name of the Node's Forward RPC.
+	NodeForwardProcedure = "/shoal.v1.Node/Forward"
 	// NodeLogsProcedure is the fully-qualified name of the Node's Logs RPC.
 	NodeLogsProcedure = "/shoal.v1.Node/Logs"
 	// NodeWaitProcedure is the fully-qualified name of the Node's Wait RPC.
@@ -357,7 +386,26 @@ type ControlClient interface {
 	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
 	// SaveSnapshot returns all that the managers hold, their keys included.
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.Response[v1.SaveSnapshotResponse], error)
+	// Users, and what they did.
+	CreateUser(context.Context, *connect.Request[v1.CreateUserRequest]) (*connect.Response[v1.CreateUserResponse], error)
+	UpdateUser(context.Context, *connect.Request[v1.UpdateUserRequest]) (*connect.Response[v1.UpdateUserResponse], error)
+	ListUsers(context.Context, *connect.Request[v1.ListUsersRequest]) (*connect.Response[v1.ListUsersResponse], error)
+	RemoveUser(context.Context, *connect.Request[v1.RemoveUserRequest]) (*connect.Response[v1.RemoveUserResponse], error)
+	// AcceptInvitation needs no certificate. It can be repeated with the same key.
+	AcceptInvitation(context.Context, *connect.Request[v1.AcceptInvitationRequest]) (*connect.Response[v1.Login], error)
+	RenewLogin(context.Context, *connect.Request[v1.RenewLoginRequest]) (*connect.Response[v1.Login], error)
+	// ShowLogin returns the user who calls.
+	ShowLogin(context.Context, *connect.Request[v1.ShowLoginRequest]) (*connect.Response[v1.ShowLoginResponse], error)
+	// ShowPageToken returns a token with which the calling user signs in to the page.
+	ShowPageToken(context.Context, *connect.Request[v1.ShowPageTokenRequest]) (*connect.Response[v1.ShowPageTokenResponse], error)
+	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
 	// Agents only.
+	CheckPageToken(context.Context, *connect.Request[v1.CheckPageTokenRequest]) (*connect.Response[v1.CheckPageTokenResponse], error)
+	RecordAudit(context.Context, *connect.Request[v1.RecordAuditRequest]) (*connect.Response[v1.RecordAuditResponse], error)
+	// Authorize tells a node whether a user may make a call there, and records it.
+	Authorize(context.Context, *connect.Request[v1.AuthorizeRequest]) (*connect.Response[v1.AuthorizeResponse], error)
+	// ReadView returns lists with only the fields that service discovery needs.
+	ReadView(context.Context, *connect.Request[v1.ReadViewRequest]) (*connect.Response[v1.ReadViewResponse], error)
 	RenewCertificate(context.Context, *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error)
 	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
 	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
@@ -694,6 +742,84 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("SaveSnapshot")),
 			connect.WithClientOptions(opts...),
 		),
+		createUser: connect.NewClient[v1.CreateUserRequest, v1.CreateUserResponse](
+			httpClient,
+			baseURL+ControlCreateUserProcedure,
+			connect.WithSchema(controlMethods.ByName("CreateUser")),
+			connect.WithClientOptions(opts...),
+		),
+		updateUser: connect.NewClient[v1.UpdateUserRequest, v1.UpdateUserResponse](
+			httpClient,
+			baseURL+ControlUpdateUserProcedure,
+			connect.WithSchema(controlMethods.ByName("UpdateUser")),
+			connect.WithClientOptions(opts...),
+		),
+		listUsers: connect.NewClient[v1.ListUsersRequest, v1.ListUsersResponse](
+			httpClient,
+			baseURL+ControlListUsersProcedure,
+			connect.WithSchema(controlMethods.ByName("ListUsers")),
+			connect.WithClientOptions(opts...),
+		),
+		removeUser: connect.NewClient[v1.RemoveUserRequest, v1.RemoveUserResponse](
+			httpClient,
+			baseURL+ControlRemoveUserProcedure,
+			connect.WithSchema(controlMethods.ByName("RemoveUser")),
+			connect.WithClientOptions(opts...),
+		),
+		acceptInvitation: connect.NewClient[v1.AcceptInvitationRequest, v1.Login](
+			httpClient,
+			baseURL+ControlAcceptInvitationProcedure,
+			connect.WithSchema(controlMethods.ByName("AcceptInvitation")),
+			connect.WithClientOptions(opts...),
+		),
+		renewLogin: connect.NewClient[v1.RenewLoginRequest, v1.Login](
+			httpClient,
+			baseURL+ControlRenewLoginProcedure,
+			connect.WithSchema(controlMethods.ByName("RenewLogin")),
+			connect.WithClientOptions(opts...),
+		),
+		showLogin: connect.NewClient[v1.ShowLoginRequest, v1.ShowLoginResponse](
+			httpClient,
+			baseURL+ControlShowLoginProcedure,
+			connect.WithSchema(controlMethods.ByName("ShowLogin")),
+			connect.WithClientOptions(opts...),
+		),
+		showPageToken: connect.NewClient[v1.ShowPageTokenRequest, v1.ShowPageTokenResponse](
+			httpClient,
+			baseURL+ControlShowPageTokenProcedure,
+			connect.WithSchema(controlMethods.ByName("ShowPageToken")),
+			connect.WithClientOptions(opts...),
+		),
+		listAudit: connect.NewClient[v1.ListAuditRequest, v1.ListAuditResponse](
+			httpClient,
+			baseURL+ControlListAuditProcedure,
+			connect.WithSchema(controlMethods.ByName("ListAudit")),
+			connect.WithClientOptions(opts...),
+		),
+		checkPageToken: connect.NewClient[v1.CheckPageTokenRequest, v1.CheckPageTokenResponse](
+			httpClient,
+			baseURL+ControlCheckPageTokenProcedure,
+			connect.WithSchema(controlMethods.ByName("CheckPageToken")),
+			connect.WithClientOptions(opts...),
+		),
+		recordAudit: connect.NewClient[v1.RecordAuditRequest, v1.RecordAuditResponse](
+			httpClient,
+			baseURL+ControlRecordAuditProcedure,
+			connect.WithSchema(controlMethods.ByName("RecordAudit")),
+			connect.WithClientOptions(opts...),
+		),
+		authorize: connect.NewClient[v1.AuthorizeRequest, v1.AuthorizeResponse](
+			httpClient,
+			baseURL+ControlAuthorizeProcedure,
+			connect.WithSchema(controlMethods.ByName("Authorize")),
+			connect.WithClientOptions(opts...),
+		),
+		readView: connect.NewClient[v1.ReadViewRequest, v1.ReadViewResponse](
+			httpClient,
+			baseURL+ControlReadViewProcedure,
+			connect.WithSchema(controlMethods.ByName("ReadView")),
+			connect.WithClientOptions(opts...),
+		),
 		renewCertificate: connect.NewClient[v1.RenewCertificateRequest, v1.RenewCertificateResponse](
 			httpClient,
 			baseURL+ControlRenewCertificateProcedure,
@@ -833,6 +959,19 @@ type controlClient struct {
 	rotateEncryption  *connect.Client[v1.RotateEncryptionRequest, v1.RotateEncryptionResponse]
 	unlockKey         *connect.Client[v1.UnlockKeyRequest, v1.UnlockKeyResponse]
 	saveSnapshot      *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
+	createUser        *connect.Client[v1.CreateUserRequest, v1.CreateUserResponse]
+	updateUser        *connect.Client[v1.UpdateUserRequest, v1.UpdateUserResponse]
+	listUsers         *connect.Client[v1.ListUsersRequest, v1.ListUsersResponse]
+	removeUser        *connect.Client[v1.RemoveUserRequest, v1.RemoveUserResponse]
+	acceptInvitation  *connect.Client[v1.AcceptInvitationRequest, v1.Login]
+	renewLogin        *connect.Client[v1.RenewLoginRequest, v1.Login]
+	showLogin         *connect.Client[v1.ShowLoginRequest, v1.ShowLoginResponse]
+	showPageToken     *connect.Client[v1.ShowPageTokenRequest, v1.ShowPageTokenResponse]
+	listAudit         *connect.Client[v1.ListAuditRequest, v1.ListAuditResponse]
+	checkPageToken    *connect.Client[v1.CheckPageTokenRequest, v1.CheckPageTokenResponse]
+	recordAudit       *connect.Client[v1.RecordAuditRequest, v1.RecordAuditResponse]
+	authorize         *connect.Client[v1.AuthorizeRequest, v1.AuthorizeResponse]
+	readView          *connect.Client[v1.ReadViewRequest, v1.ReadViewResponse]
 	renewCertificate  *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
 	leaveNode         *connect.Client[v1.LeaveNodeRequest, v1.LeaveNodeResponse]
 	joinNode          *connect.Client[v1.JoinNodeRequest, v1.JoinNodeResponse]
@@ -1099,6 +1238,71 @@ func (c *controlClient) SaveSnapshot(ctx context.Context, req *connect.Request[v
 	return c.saveSnapshot.CallUnary(ctx, req)
 }
 
+// CreateUser calls shoal.v1.Control.CreateUser.
+func (c *controlClient) CreateUser(ctx context.Context, req *connect.Request[v1.CreateUserRequest]) (*connect.Response[v1.CreateUserResponse], error) {
+	return c.createUser.CallUnary(ctx, req)
+}
+
+// UpdateUser calls shoal.v1.Control.UpdateUser.
+func (c *controlClient) UpdateUser(ctx context.Context, req *connect.Request[v1.UpdateUserRequest]) (*connect.Response[v1.UpdateUserResponse], error) {
+	return c.updateUser.CallUnary(ctx, req)
+}
+
+// ListUsers calls shoal.v1.Control.ListUsers.
+func (c *controlClient) ListUsers(ctx context.Context, req *connect.Request[v1.ListUsersRequest]) (*connect.Response[v1.ListUsersResponse], error) {
+	return c.listUsers.CallUnary(ctx, req)
+}
+
+// RemoveUser calls shoal.v1.Control.RemoveUser.
+func (c *controlClient) RemoveUser(ctx context.Context, req *connect.Request[v1.RemoveUserRequest]) (*connect.Response[v1.RemoveUserResponse], error) {
+	return c.removeUser.CallUnary(ctx, req)
+}
+
+// AcceptInvitation calls shoal.v1.Control.AcceptInvitation.
+func (c *controlClient) AcceptInvitation(ctx context.Context, req *connect.Request[v1.AcceptInvitationRequest]) (*connect.Response[v1.Login], error) {
+	return c.acceptInvitation.CallUnary(ctx, req)
+}
+
+// RenewLogin calls shoal.v1.Control.RenewLogin.
+func (c *controlClient) RenewLogin(ctx context.Context, req *connect.Request[v1.RenewLoginRequest]) (*connect.Response[v1.Login], error) {
+	return c.renewLogin.CallUnary(ctx, req)
+}
+
+// ShowLogin calls shoal.v1.Control.ShowLogin.
+func (c *controlClient) ShowLogin(ctx context.Context, req *connect.Request[v1.ShowLoginRequest]) (*connect.Response[v1.ShowLoginResponse], error) {
+	return c.showLogin.CallUnary(ctx, req)
+}
+
+// ShowPageToken calls shoal.v1.Control.ShowPageToken.
+func (c *controlClient) ShowPageToken(ctx context.Context, req *connect.Request[v1.ShowPageTokenRequest]) (*connect.Response[v1.ShowPageTokenResponse], error) {
+	return c.showPageToken.CallUnary(ctx, req)
+}
+
+// ListAudit calls shoal.v1.Control.ListAudit.
+func (c *controlClient) ListAudit(ctx context.Context, req *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
+	return c.listAudit.CallUnary(ctx, req)
+}
+
+// CheckPageToken calls shoal.v1.Control.CheckPageToken.
+func (c *controlClient) CheckPageToken(ctx context.Context, req *connect.Request[v1.CheckPageTokenRequest]) (*connect.Response[v1.CheckPageTokenResponse], error) {
+	return c.checkPageToken.CallUnary(ctx, req)
+}
+
+// RecordAudit calls shoal.v1.Control.RecordAudit.
+func (c *controlClient) RecordAudit(ctx context.Context, req *connect.Request[v1.RecordAuditRequest]) (*connect.Response[v1.RecordAuditResponse], error) {
+	return c.recordAudit.CallUnary(ctx, req)
+}
+
+// Authorize calls shoal.v1.Control.Authorize.
+func (c *controlClient) Authorize(ctx context.Context, req *connect.Request[v1.AuthorizeRequest]) (*connect.Response[v1.AuthorizeResponse], error) {
+	return c.authorize.CallUnary(ctx, req)
+}
+
+// ReadView calls shoal.v1.Control.ReadView.
+func (c *controlClient) ReadView(ctx context.Context, req *connect.Request[v1.ReadViewRequest]) (*connect.Response[v1.ReadViewResponse], error) {
+	return c.readView.CallUnary(ctx, req)
+}
+
 // RenewCertificate calls shoal.v1.Control.RenewCertificate.
 func (c *controlClient) RenewCertificate(ctx context.Context, req *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error) {
 	return c.renewCertificate.CallUnary(ctx, req)
@@ -1241,7 +1445,26 @@ type ControlHandler interface {
 	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
 	// SaveSnapshot returns all that the managers hold, their keys included.
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.Response[v1.SaveSnapshotResponse], error)
+	// Users, and what they did.
+	CreateUser(context.Context, *connect.Request[v1.CreateUserRequest]) (*connect.Response[v1.CreateUserResponse], error)
+	UpdateUser(context.Context, *connect.Request[v1.UpdateUserRequest]) (*connect.Response[v1.UpdateUserResponse], error)
+	ListUsers(context.Context, *connect.Request[v1.ListUsersRequest]) (*connect.Response[v1.ListUsersResponse], error)
+	RemoveUser(context.Context, *connect.Request[v1.RemoveUserRequest]) (*connect.Response[v1.RemoveUserResponse], error)
+	// AcceptInvitation needs no certificate. It can be repeated with the same key.
+	AcceptInvitation(context.Context, *connect.Request[v1.AcceptInvitationRequest]) (*connect.Response[v1.Login], error)
+	RenewLogin(context.Context, *connect.Request[v1.RenewLoginRequest]) (*connect.Response[v1.Login], error)
+	// ShowLogin returns the user who calls.
+	ShowLogin(context.Context, *connect.Request[v1.ShowLoginRequest]) (*connect.Response[v1.ShowLoginResponse], error)
+	// ShowPageToken returns a token with which the calling user signs in to the page.
+	ShowPageToken(context.Context, *connect.Request[v1.ShowPageTokenRequest]) (*connect.Response[v1.ShowPageTokenResponse], error)
+	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
 	// Agents only.
+	CheckPageToken(context.Context, *connect.Request[v1.CheckPageTokenRequest]) (*connect.Response[v1.CheckPageTokenResponse], error)
+	RecordAudit(context.Context, *connect.Request[v1.RecordAuditRequest]) (*connect.Response[v1.RecordAuditResponse], error)
+	// Authorize tells a node whether a user may make a call there, and records it.
+	Authorize(context.Context, *connect.Request[v1.AuthorizeRequest]) (*connect.Response[v1.AuthorizeResponse], error)
+	// ReadView returns lists with only the fields that service discovery needs.
+	ReadView(context.Context, *connect.Request[v1.ReadViewRequest]) (*connect.Response[v1.ReadViewResponse], error)
 	RenewCertificate(context.Context, *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error)
 	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
 	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
@@ -1574,6 +1797,84 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("SaveSnapshot")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlCreateUserHandler := connect.NewUnaryHandler(
+		ControlCreateUserProcedure,
+		svc.CreateUser,
+		connect.WithSchema(controlMethods.ByName("CreateUser")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlUpdateUserHandler := connect.NewUnaryHandler(
+		ControlUpdateUserProcedure,
+		svc.UpdateUser,
+		connect.WithSchema(controlMethods.ByName("UpdateUser")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListUsersHandler := connect.NewUnaryHandler(
+		ControlListUsersProcedure,
+		svc.ListUsers,
+		connect.WithSchema(controlMethods.ByName("ListUsers")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRemoveUserHandler := connect.NewUnaryHandler(
+		ControlRemoveUserProcedure,
+		svc.RemoveUser,
+		connect.WithSchema(controlMethods.ByName("RemoveUser")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlAcceptInvitationHandler := connect.NewUnaryHandler(
+		ControlAcceptInvitationProcedure,
+		svc.AcceptInvitation,
+		connect.WithSchema(controlMethods.ByName("AcceptInvitation")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRenewLoginHandler := connect.NewUnaryHandler(
+		ControlRenewLoginProcedure,
+		svc.RenewLogin,
+		connect.WithSchema(controlMethods.ByName("RenewLogin")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlShowLoginHandler := connect.NewUnaryHandler(
+		ControlShowLoginProcedure,
+		svc.ShowLogin,
+		connect.WithSchema(controlMethods.ByName("ShowLogin")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlShowPageTokenHandler := connect.NewUnaryHandler(
+		ControlShowPageTokenProcedure,
+		svc.ShowPageToken,
+		connect.WithSchema(controlMethods.ByName("ShowPageToken")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListAuditHandler := connect.NewUnaryHandler(
+		ControlListAuditProcedure,
+		svc.ListAudit,
+		connect.WithSchema(controlMethods.ByName("ListAudit")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlCheckPageTokenHandler := connect.NewUnaryHandler(
+		ControlCheckPageTokenProcedure,
+		svc.CheckPageToken,
+		connect.WithSchema(controlMethods.ByName("CheckPageToken")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRecordAuditHandler := connect.NewUnaryHandler(
+		ControlRecordAuditProcedure,
+		svc.RecordAudit,
+		connect.WithSchema(controlMethods.ByName("RecordAudit")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlAuthorizeHandler := connect.NewUnaryHandler(
+		ControlAuthorizeProcedure,
+		svc.Authorize,
+		connect.WithSchema(controlMethods.ByName("Authorize")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlReadViewHandler := connect.NewUnaryHandler(
+		ControlReadViewProcedure,
+		svc.ReadView,
+		connect.WithSchema(controlMethods.ByName("ReadView")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlRenewCertificateHandler := connect.NewUnaryHandler(
 		ControlRenewCertificateProcedure,
 		svc.RenewCertificate,
@@ -1760,6 +2061,32 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlUnlockKeyHandler.ServeHTTP(w, r)
 		case ControlSaveSnapshotProcedure:
 			controlSaveSnapshotHandler.ServeHTTP(w, r)
+		case ControlCreateUserProcedure:
+			controlCreateUserHandler.ServeHTTP(w, r)
+		case ControlUpdateUserProcedure:
+			controlUpdateUserHandler.ServeHTTP(w, r)
+		case ControlListUsersProcedure:
+			controlListUsersHandler.ServeHTTP(w, r)
+		case ControlRemoveUserProcedure:
+			controlRemoveUserHandler.ServeHTTP(w, r)
+		case ControlAcceptInvitationProcedure:
+			controlAcceptInvitationHandler.ServeHTTP(w, r)
+		case ControlRenewLoginProcedure:
+			controlRenewLoginHandler.ServeHTTP(w, r)
+		case ControlShowLoginProcedure:
+			controlShowLoginHandler.ServeHTTP(w, r)
+		case ControlShowPageTokenProcedure:
+			controlShowPageTokenHandler.ServeHTTP(w, r)
+		case ControlListAuditProcedure:
+			controlListAuditHandler.ServeHTTP(w, r)
+		case ControlCheckPageTokenProcedure:
+			controlCheckPageTokenHandler.ServeHTTP(w, r)
+		case ControlRecordAuditProcedure:
+			controlRecordAuditHandler.ServeHTTP(w, r)
+		case ControlAuthorizeProcedure:
+			controlAuthorizeHandler.ServeHTTP(w, r)
+		case ControlReadViewProcedure:
+			controlReadViewHandler.ServeHTTP(w, r)
 		case ControlRenewCertificateProcedure:
 			controlRenewCertificateHandler.ServeHTTP(w, r)
 		case ControlLeaveNodeProcedure:
@@ -1997,6 +2324,58 @@ func (UnimplementedControlHandler) SaveSnapshot(context.Context, *connect.Reques
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.SaveSnapshot is not implemented"))
 }
 
+func (UnimplementedControlHandler) CreateUser(context.Context, *connect.Request[v1.CreateUserRequest]) (*connect.Response[v1.CreateUserResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.CreateUser is not implemented"))
+}
+
+func (UnimplementedControlHandler) UpdateUser(context.Context, *connect.Request[v1.UpdateUserRequest]) (*connect.Response[v1.UpdateUserResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateUser is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListUsers(context.Context, *connect.Request[v1.ListUsersRequest]) (*connect.Response[v1.ListUsersResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListUsers is not implemented"))
+}
+
+func (UnimplementedControlHandler) RemoveUser(context.Context, *connect.Request[v1.RemoveUserRequest]) (*connect.Response[v1.RemoveUserResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RemoveUser is not implemented"))
+}
+
+func (UnimplementedControlHandler) AcceptInvitation(context.Context, *connect.Request[v1.AcceptInvitationRequest]) (*connect.Response[v1.Login], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.AcceptInvitation is not implemented"))
+}
+
+func (UnimplementedControlHandler) RenewLogin(context.Context, *connect.Request[v1.RenewLoginRequest]) (*connect.Response[v1.Login], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RenewLogin is not implemented"))
+}
+
+func (UnimplementedControlHandler) ShowLogin(context.Context, *connect.Request[v1.ShowLoginRequest]) (*connect.Response[v1.ShowLoginResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowLogin is not implemented"))
+}
+
+func (UnimplementedControlHandler) ShowPageToken(context.Context, *connect.Request[v1.ShowPageTokenRequest]) (*connect.Response[v1.ShowPageTokenResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowPageToken is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListAudit is not implemented"))
+}
+
+func (UnimplementedControlHandler) CheckPageToken(context.Context, *connect.Request[v1.CheckPageTokenRequest]) (*connect.Response[v1.CheckPageTokenResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.CheckPageToken is not implemented"))
+}
+
+func (UnimplementedControlHandler) RecordAudit(context.Context, *connect.Request[v1.RecordAuditRequest]) (*connect.Response[v1.RecordAuditResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RecordAudit is not implemented"))
+}
+
+func (UnimplementedControlHandler) Authorize(context.Context, *connect.Request[v1.AuthorizeRequest]) (*connect.Response[v1.AuthorizeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.Authorize is not implemented"))
+}
+
+func (UnimplementedControlHandler) ReadView(context.Context, *connect.Request[v1.ReadViewRequest]) (*connect.Response[v1.ReadViewResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ReadView is not implemented"))
+}
+
 func (UnimplementedControlHandler) RenewCertificate(context.Context, *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RenewCertificate is not implemented"))
 }
@@ -2089,6 +2468,8 @@ type NodeClient interface {
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
 	// Copy moves files between a running task and an archive (tar).
 	Copy(context.Context) *connect.BidiStreamForClient[v1.CopyRequest, v1.CopyResponse]
+	// Forward carries one TCP connection to a port of a task.
+	Forward(context.Context) *connect.BidiStreamForClient[v1.ForwardRequest, v1.ForwardResponse]
 	Logs(context.Context, *connect.Request[v1.LogsRequest]) (*connect.ServerStreamForClient[v1.LogsResponse], error)
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
 	// Kill sends a signal to a task's program.
@@ -2282,6 +2663,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("Copy")),
 			connect.WithClientOptions(opts...),
 		),
+		forward: connect.NewClient[v1.ForwardRequest, v1.ForwardResponse](
+			httpClient,
+			baseURL+NodeForwardProcedure,
+			connect.WithSchema(nodeMethods.ByName("Forward")),
+			connect.WithClientOptions(opts...),
+		),
 		logs: connect.NewClient[v1.LogsRequest, v1.LogsResponse](
 			httpClient,
 			baseURL+NodeLogsProcedure,
@@ -2436,6 +2823,7 @@ type nodeClient struct {
 	exec          *connect.Client[v1.ExecRequest, v1.ExecResponse]
 	signal        *connect.Client[v1.SignalRequest, v1.SignalResponse]
 	copy          *connect.Client[v1.CopyRequest, v1.CopyResponse]
+	forward       *connect.Client[v1.ForwardRequest, v1.ForwardResponse]
 	logs          *connect.Client[v1.LogsRequest, v1.LogsResponse]
 	wait          *connect.Client[v1.WaitRequest, v1.WaitResponse]
 	kill          *connect.Client[v1.KillRequest, v1.KillResponse]
@@ -2572,6 +2960,11 @@ func (c *nodeClient) Signal(ctx context.Context, req *connect.Request[v1.SignalR
 // Copy calls shoal.v1.Node.Copy.
 func (c *nodeClient) Copy(ctx context.Context) *connect.BidiStreamForClient[v1.CopyRequest, v1.CopyResponse] {
 	return c.copy.CallBidiStream(ctx)
+}
+
+// Forward calls shoal.v1.Node.Forward.
+func (c *nodeClient) Forward(ctx context.Context) *connect.BidiStreamForClient[v1.ForwardRequest, v1.ForwardResponse] {
+	return c.forward.CallBidiStream(ctx)
 }
 
 // Logs calls shoal.v1.Node.Logs.
@@ -2715,6 +3108,8 @@ type NodeHandler interface {
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
 	// Copy moves files between a running task and an archive (tar).
 	Copy(context.Context, *connect.BidiStream[v1.CopyRequest, v1.CopyResponse]) error
+	// Forward carries one TCP connection to a port of a task.
+	Forward(context.Context, *connect.BidiStream[v1.ForwardRequest, v1.ForwardResponse]) error
 	Logs(context.Context, *connect.Request[v1.LogsRequest], *connect.ServerStream[v1.LogsResponse]) error
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
 	// Kill sends a signal to a task's program.
@@ -2904,6 +3299,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("Copy")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeForwardHandler := connect.NewBidiStreamHandler(
+		NodeForwardProcedure,
+		svc.Forward,
+		connect.WithSchema(nodeMethods.ByName("Forward")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeLogsHandler := connect.NewServerStreamHandler(
 		NodeLogsProcedure,
 		svc.Logs,
@@ -3078,6 +3479,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeSignalHandler.ServeHTTP(w, r)
 		case NodeCopyProcedure:
 			nodeCopyHandler.ServeHTTP(w, r)
+		case NodeForwardProcedure:
+			nodeForwardHandler.ServeHTTP(w, r)
 		case NodeLogsProcedure:
 			nodeLogsHandler.ServeHTTP(w, r)
 		case NodeWaitProcedure:
@@ -3219,6 +3622,10 @@ func (UnimplementedNodeHandler) Signal(context.Context, *connect.Request[v1.Sign
 
 func (UnimplementedNodeHandler) Copy(context.Context, *connect.BidiStream[v1.CopyRequest, v1.CopyResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Copy is not implemented"))
+}
+
+func (UnimplementedNodeHandler) Forward(context.Context, *connect.BidiStream[v1.ForwardRequest, v1.ForwardResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Forward is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Logs(context.Context, *connect.Request[v1.LogsRequest], *connect.ServerStream[v1.LogsResponse]) error {

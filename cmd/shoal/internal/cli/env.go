@@ -22,13 +22,15 @@ type Env struct {
 	Output   string // "", json, wide
 	Version  string // of this program
 
-	client *client.Client
+	client      *client.Client
+	context     string // of --context
+	socketGiven func() bool
 }
 
-// API returns the client of the agent at Socket.
+// API returns the client of the agent that the flags or the context choose.
 func (c *Env) API() *client.Client {
 	if c.client == nil {
-		c.client = client.New(c.Socket)
+		c.client = c.connect()
 	}
 	return c.client
 }

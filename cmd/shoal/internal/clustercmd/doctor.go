@@ -33,7 +33,7 @@ status is 1 if there is a problem.
 			defer cancel()
 			resp, err := c.Local().Doctor(ctx, connect.NewRequest(&shoalv1.DoctorRequest{}))
 			if ctx.Err() == context.DeadlineExceeded && err != nil {
-				return fmt.Errorf("the agent at %s timed out after %s: it hangs or is overloaded. Restart it with 'systemctl restart shoal' (tasks continue); its log is in 'journalctl -u shoal'", c.Socket, doctorWait)
+				return fmt.Errorf("the agent at %s timed out after %s: it hangs or is overloaded. Restart it with 'systemctl restart shoal' (tasks continue); its log is in 'journalctl -u shoal'", c.API().Socket, doctorWait)
 			}
 			if err != nil {
 				return err

@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
 	"github.com/shoalnet/shoal/internal/defaults"
 )
 
@@ -51,7 +52,7 @@ had may be missing. The old Raft log is kept in raft.lost in the data directory.
 			}
 			fmt.Fprintf(c.Out, "Created cluster %s, with this node (%s) as its manager.\n\nTo add a worker, start its agent and run on it:\n\n    %s\n\nTo add a manager, run 'shoal token show manager' here and follow the instructions.\nA cluster with three managers tolerates the loss of one.\n",
 				resp.Msg.Cluster, n.Name, joinCommand(resp.Msg.WorkerToken, n))
-			if addr, err := netip.ParseAddr(n.Addr); err == nil && !ownAddr(addr) {
+			if addr, err := netip.ParseAddr(n.Addr); err == nil && c.Context() == contexts.Default && !ownAddr(addr) {
 				fmt.Fprintf(c.Err, "warning: no interface of this machine has the address %s: other nodes reach this one only if a NAT forwards it here\n", n.Addr)
 			}
 			if k := resp.Msg.UnlockKey; k != "" {

@@ -76,7 +76,6 @@ var Commands = []Hint{
 
 	{"plugin", "no plugins can be installed: run a volume plugin as a program, with its socket in /run/docker/plugins"},
 	{"checkpoint", "there are no checkpoints"},
-	{"context", "name another agent's socket with '--socket PATH' or $SHOAL_SOCKET"},
 
 	{"system", "use 'shoal info', 'shoal events' and 'shoal doctor'"},
 	{"system info", "use 'shoal info'"},

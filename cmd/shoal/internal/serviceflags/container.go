@@ -34,6 +34,14 @@ var containerSettings = []setting{
 		name: "privileged", on: tasks, help: "give extended privileges: all capabilities, and the node's devices",
 		set: inContainer(func(c *spec.Container, on bool) error { c.Privileged = on; return nil }),
 	},
+	value[string]{
+		name: "api", on: tasks, choices: []string{spec.APIReadOnly, "none"},
+		help: "give the container a Docker socket for service discovery: read-only or none",
+		set: inContainer(func(c *spec.Container, api string) (err error) {
+			c.API, err = spec.ParseAPI(api)
+			return err
+		}),
+	},
 	value[[]string]{
 		name: "cap-add", on: tasks, commas: true, help: "add a Linux capability, like NET_ADMIN, or ALL (repeatable)",
 		update: variant{help: "add a Linux capability (repeatable)"},

@@ -49,6 +49,7 @@ var exceptions = []struct {
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
 	{"Routes", viaDocker, "Swarm lacks it, and a label sets it"},
+	{"Task.Container.API", viaDocker | viaStack, "Swarm and Compose lack it, and a label sets it"},
 	{"Attach ListenTimeout Ports.NAT", viaDocker | viaStack, "Swarm and Compose lack it"},
 	{"Task.Container.Privileged Task.Container.Devices Task.Container.ShmSize Task.Container.Pull", viaDocker,
 		"Docker has it only for single containers"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -131,6 +132,12 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		cfg.GoesDown = func() bool { return goesDown(notify) }
 	}
 	cfg.Docker = dockerapi.New(client.New(cfg.Socket), cfg.Version, cfg.Log)
+	cfg.DockerFor = agent.DockerServers{
+		Full: func(c *client.Client) http.Handler { return dockerapi.New(c, cfg.Version, cfg.Log) },
+		ReadOnly: func(c *client.Client, refused func(string)) http.Handler {
+			return dockerapi.NewReadOnly(c, cfg.Version, cfg.Log, refused)
+		},
+	}
 	cfg.Ready = func() { _, _ = daemon.SdNotify(true, daemon.SdNotifyReady) }
 	var eng *engine.Engine
 	if dockerEngine != "off" {

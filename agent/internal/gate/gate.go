@@ -1,0 +1,158 @@
+// Package gate is where a node learns who makes a call. It lets users in, has the leader check what they do on this
+// node, and tells the leader what happened here, for the audit log.
+package gate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	watchEvery = 100 * time.Millisecond
+	// aloneFor is how long a manager without a leader keeps the calls of users open. It wouldn't hear of their removal.
+	aloneFor = 20 * time.Second
+)
+
+// Docker makes servers of Docker's API. Both fields may be nil.
+type Docker struct {
+	Full func(*client.Client) http.Handler
+	// ReadOnly calls refused with each request that it refuses.
+	ReadOnly func(c *client.Client, refused func(request string)) http.Handler
+}
+
+// Config is what a Gate needs of its node.
+type Config struct {
+	Socket  string // the agent's
+	Self    func() *identity.Identity
+	Manager func() *control.Manager // returns nil while the node runs none
+	Docker  Docker
+	Log     *slog.Logger
+}
+
+// Gate lasts as long as its agent.
+type Gate struct {
+	cfg      Config
+	socket   *http.Client
+	managers shoalv1connect.ControlClient
+	local    atomic.Pointer[http.Handler] // the API of the agent's socket
+	dockers  *lru.Cache[access.Actor, http.Handler]
+	views    chan struct{} // holds one for each question of a read-only API
+	recorder
+}
+
+// New returns a Gate. Run starts it.
+func New(cfg Config) *Gate {
+	g := &Gate{cfg: cfg, socket: peer.UnixClient(cfg.Socket), views: make(chan struct{}, maxViews)}
+	g.managers, g.wake = shoalv1connect.NewControlClient(g.socket, "http://shoal"), make(chan struct{}, 1)
+	g.dockers, _ = lru.New[access.Actor, http.Handler](spec.MaxUsers) // fails only for a size below 1
+	return g
+}
+
+// Local wraps the API of the agent's socket. A request there can name a user, and then has only that user's rights.
+func (g *Gate) Local(next http.Handler) http.Handler {
+	var h http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if m := g.cfg.Manager(); m != nil && r.Header.Get(access.WantManagersHeader) != "" {
+			managers, roots := m.Whereabouts()
+			w.Header().Set(access.ManagersHeader, strings.Join(managers, ","))
+			w.Header().Set(access.RootsHeader, strings.Join(roots, ","))
+		}
+		a := access.Of(r.Header)
+		if a.User != "" {
+			g.asUser(w, r, a, next)
+			return
+		}
+		if access.CallOf(r.URL.Path).Audited {
+			own := access.Attributed(r.Context())
+			a.Name, a.Via, a.Source = cmp.Or(a.Name, own.Name), cmp.Or(a.Via, own.Via), cmp.Or(a.Source, g.cfg.Self().Name)
+			a.Set(r.Header)
+		}
+		next.ServeHTTP(w, r)
+	})
+	g.local.Store(&h)
+	return h
+}
+
+// asUser serves a user's call until the user's rights change. The leader checks all but those of the service Local.
+func (g *Gate) asUser(w http.ResponseWriter, r *http.Request, a access.Actor, next http.Handler) {
+	u, err := g.login(r.Context(), a)
+	path := r.URL.Path
+	if err == nil && !strings.HasPrefix(path, "/shoal.v1.Control/") && !strings.HasPrefix(path, "/shoal.v1.Node/") {
+		if err = access.CallOf(path).Admit(u, ""); err != nil {
+			g.refuse(a, access.CallOf(path).Action, "", err)
+		}
+	}
+	if err != nil {
+		_ = connect.NewErrorWriter().Write(w, r, err)
+		return
+	}
+	ctx, stop := g.watch(r.Context(), a, u, func() {
+		rc := http.NewResponseController(w)
+		_, _ = rc.SetReadDeadline(time.Now()), rc.SetWriteDeadline(time.Now())
+	})
+	defer stop()
+	next.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// newKeyWait is how long a follower may take to hear of a key.
+const newKeyWait = time.Second
+
+// login returns the user who has an actor's key.
+func (g *Gate) login(ctx context.Context, a access.Actor) (spec.User, error) {
+	for since := time.Now(); ; {
+		m := g.cfg.Manager()
+		if m == nil {
+			return spec.User{}, connect.NewError(connect.CodeUnavailable, errors.New("this node runs no manager now"))
+		}
+		u, err := m.Login(a)
+		if err == nil || m.IsLeader() || time.Since(since) > newKeyWait || !sleep.For(ctx, watchEvery/4) {
+			return u, err
+		}
+	}
+}
+
+// watch returns a context that ends when a user is removed or gets other rights. It calls cut then, but never after
+// stop has returned.
+func (g *Gate) watch(ctx context.Context, a access.Actor, u spec.User, cut func()) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for heard := time.Now(); sleep.For(ctx, watchEvery); {
+			var now spec.User
+			if m := g.cfg.Manager(); m != nil {
+				now, _ = m.Login(a)
+				if leader, _ := m.Leader(); leader != "" {
+					heard = time.Now()
+				}
+			}
+			if now.Version != u.Version || time.Since(heard) > aloneFor {
+				cut()
+				cancel()
+			}
+		}
+	}()
+	return ctx, func() { cancel(); <-done }
+}
+
+// As returns a client of the agent that makes all calls as an actor.
+func (g *Gate) As(a access.Actor) *client.Client {
+	return client.Through(g.cfg.Socket, access.As(g.socket, a))
+}

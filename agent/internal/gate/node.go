@@ -1,0 +1,196 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Interceptor checks and records the calls that this node carries out. find returns a task of the node, and may be nil.
+func (g *Gate) Interceptor(find func(id string) (spec.Task, spec.TaskStatus, bool)) connect.Interceptor {
+	return checker{g, find}
+}
+
+type checker struct {
+	g    *Gate
+	find func(id string) (spec.Task, spec.TaskStatus, bool)
+}
+
+// concerns reports whether a call needs a check or an entry. The service Local has no call that users make and that
+// the leader has to see.
+func concerns(procedure string, h http.Header) bool {
+	return access.CallOf(procedure).Audited || access.Of(h).User != "" && strings.HasPrefix(procedure, "/shoal.v1.Node/")
+}
+
+// WrapUnary implements connect.Interceptor.
+func (c checker) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+		if !concerns(req.Spec().Procedure, req.Header()) {
+			return next(ctx, req)
+		}
+		ctx, call, err := c.begin(ctx, req.Spec().Procedure, req.Header(), req.Any().(proto.Message))
+		if err != nil {
+			return nil, err
+		}
+		resp, err := next(ctx, req)
+		if err == nil {
+			call.sending(resp.Any().(proto.Message))
+		}
+		call.end(err)
+		return resp, err
+	}
+}
+
+// WrapStreamingClient implements connect.Interceptor.
+func (checker) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+	return next
+}
+
+// WrapStreamingHandler implements connect.Interceptor.
+func (c checker) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
+		if !concerns(conn.Spec().Procedure, conn.RequestHeader()) {
+			return next(ctx, conn)
+		}
+		stream, err := access.ReadFirst(conn)
+		if err != nil {
+			return err
+		}
+		ctx, call, err := c.begin(ctx, conn.Spec().Procedure, conn.RequestHeader(), stream.First)
+		if err != nil {
+			return err
+		}
+		stream.Sending = call.sending
+		err = next(ctx, stream)
+		call.end(err)
+		return err
+	}
+}
+
+// call is one that has begun.
+type call struct {
+	g    *Gate
+	hide func(proto.Message) // nil: the caller sees all
+
+	mu     sync.Mutex
+	entry  spec.AuditEntry // without an ID, its end isn't recorded
+	failed bool            // an answer said so
+}
+
+func (c checker) begin(
+	ctx context.Context, procedure string, h http.Header, request proto.Message,
+) (context.Context, *call, error) {
+	a, out := access.Of(h), &call{g: c.g}
+	if a.User == "" {
+		out.entry = c.started(a, procedure, request)
+		return ctx, out, nil
+	}
+	body, err := proto.Marshal(withoutData(request))
+	if err != nil {
+		return nil, nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	req := &shoalv1.AuthorizeRequest{Node: c.g.cfg.Self().NodeID, Actor: a.Wire(), Procedure: procedure, Request: body}
+	resp, err := c.g.managers.Authorize(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, nil, connect.NewError(connect.CodeOf(err), errors.New(client.Message(err)))
+	}
+	verdict := resp.Msg
+	out.entry.ID = verdict.Entry
+	if verdict.Role != spec.RoleAdmin && access.CallOf(procedure).Role == spec.RoleView {
+		own := access.Own(spec.User{}, func(id string) bool { return slices.Contains(verdict.Services, id) })
+		out.hide = func(m proto.Message) { access.Hide(m, access.Viewable, own) }
+	}
+	if verdict.Images != nil {
+		ctx = runtime.CheckNames(ctx, func(name string) error { return access.MayName(verdict.Images, name) })
+	}
+	// Each user has sessions of their own, which nobody else can signal.
+	switch r := request.(type) {
+	case *shoalv1.SignalRequest:
+		r.Id = a.User + "/" + r.Id
+	case *shoalv1.ExecRequest:
+		if start := r.GetStart(); start.GetId() != "" {
+			start.Id = a.User + "/" + start.Id
+		}
+	}
+	return ctx, out, nil
+}
+
+// withoutData returns a request without the part of an archive that it has.
+func withoutData(request proto.Message) proto.Message {
+	m := proto.Clone(request).ProtoReflect()
+	if f := m.Descriptor().Fields().ByName("data"); f != nil {
+		m.Clear(f)
+	}
+	return m.Interface()
+}
+
+// started records a call that root makes. It returns the entry if the call's end is to be recorded, too.
+func (c checker) started(a access.Actor, procedure string, request proto.Message) spec.AuditEntry {
+	e, audited := access.Entry(a, procedure, request)
+	if !audited {
+		return spec.AuditEntry{}
+	}
+	if e.User == "" { // it came through an older manager
+		e.User = "unix:unknown"
+	}
+	if c.find != nil {
+		if t, _, ok := c.find(access.TaskOf(request)); ok {
+			e.Object, e.Stack = t.Name, spec.StackOf(t.Spec.Labels)
+		}
+	}
+	if access.Repeats(&e, request) {
+		e.Result = spec.AuditOK
+		c.g.record(e)
+		return spec.AuditEntry{}
+	}
+	e.Result = spec.AuditStarted
+	c.g.record(e)
+	return e
+}
+
+// sending sees each answer before it is sent.
+func (c *call) sending(m proto.Message) {
+	if c.hide != nil {
+		c.hide(m)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch r := m.(type) {
+	case *shoalv1.ExecResponse:
+		if code := r.GetExitCode(); code != 0 {
+			c.entry.Reason = fmt.Sprint("exit status ", code)
+		}
+	case *shoalv1.CopyResponse:
+		c.failed = c.failed || r.GetFailed() != ""
+	case *shoalv1.ImageLoadResponse:
+		c.entry.Reason = "loaded " + strings.Join(r.Images, ", ")
+	}
+}
+
+func (c *call) end(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entry.ID == "" {
+		return
+	}
+	if c.entry.Result = spec.AuditOK; c.failed {
+		c.entry.Result = spec.AuditFailed
+	}
+	if err != nil {
+		c.entry.Result, c.entry.Reason = access.Outcome(err)
+	}
+	c.g.record(c.entry)
+}

@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"os"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+)
+
+// GlobalFlags declares the flags that say which agent a command talks to.
+func (c *Env) GlobalFlags(root *cobra.Command) {
+	f := root.PersistentFlags()
+	f.StringVar(&c.Socket, "socket", cmp.Or(os.Getenv("SHOAL_SOCKET"), DefaultSocket),
+		"unix socket of the agent (or set $SHOAL_SOCKET)")
+	f.StringVar(&c.context, "context", "", "context to use, instead of the current one (or set $SHOAL_CONTEXT)")
+	c.socketGiven = func() bool { return f.Changed("socket") }
+	_ = root.RegisterFlagCompletionFunc("context", ContextNames)
+}
+
+// ContextNames completes the names of contexts.
+func ContextNames(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return append(contexts.Names(), contexts.Default), cobra.ShellCompDirectiveNoFileComp
+}
+
+// Context returns the name of the context that commands use. Flags go before variables, and a socket before a context.
+func (c *Env) Context() string {
+	switch {
+	case c.context != "":
+		return c.context
+	case c.socketGiven == nil || c.socketGiven() || os.Getenv("SHOAL_SOCKET") != "":
+		return contexts.Default
+	}
+	return cmp.Or(os.Getenv("SHOAL_CONTEXT"), contexts.Current())
+}
+
+// connect returns the client of the context. If that can't be used, each call says why.
+func (c *Env) connect() *client.Client {
+	name := c.Context()
+	if name == contexts.Default {
+		return client.New(c.Socket)
+	}
+	saved, err := contexts.Load(name)
+	if c.context != "" && c.socketGiven() {
+		err = errors.New("--socket and --context both choose the agent: use one of them")
+	}
+	if err != nil {
+		return client.Through("context "+name, failing{err})
+	}
+	return saved.Client(c.Err)
+}
+
+type failing struct{ err error }
+
+// Do implements connect.HTTPClient.
+func (f failing) Do(r *http.Request) (*http.Response, error) {
+	if r.Body != nil {
+		_ = r.Body.Close()
+	}
+	return nil, connect.NewError(connect.CodeFailedPrecondition, f.err)
+}

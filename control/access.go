@@ -1,0 +1,299 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/rights"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// This file is where the leader checks each call of a user, and records who changed what.
+
+// An act is one call of the service Control.
+type act struct {
+	actor    access.Actor
+	user     spec.User // zero: the actor has the rights of a node
+	entry    spec.AuditEntry
+	proposed bool // the entry went into the log with a command
+}
+
+type actKey struct{}
+
+// actOf returns the call that a context belongs to, or nil.
+func actOf(ctx context.Context) *act {
+	a, _ := ctx.Value(actKey{}).(*act)
+	return a
+}
+
+// userOf returns the user who makes a call. It is zero for the calls of nodes.
+func userOf(ctx context.Context) spec.User {
+	if a := actOf(ctx); a != nil {
+		return a.user
+	}
+	return spec.User{}
+}
+
+// actorOf returns who makes a call. Only managers can speak for users.
+func (m *Manager) actorOf(ctx context.Context, h http.Header) (a access.Actor) {
+	c := peer.CallerFrom(ctx)
+	if c.Kind == peer.Stranger {
+		return access.Actor{Name: "unknown", Source: c.Addr.String()}
+	}
+	a = access.Of(h)
+	m.fsm.read(func(st *state.State) {
+		n, _ := st.NodeByID(c.ID)
+		if c.Kind == peer.Worker {
+			a = access.Actor{Name: localName(a.Name), Source: n.Name, Via: a.Via}
+		}
+		if a.User == "" && a.Name == "" {
+			a = access.Actor{Name: "node:" + n.Name, Source: n.Name, Via: access.ViaNode}
+		}
+	})
+	return a
+}
+
+// localName returns a name that a worker has given, or "" if that could be a user's.
+func localName(name string) string {
+	if !strings.Contains(name, ":") {
+		return ""
+	}
+	return name
+}
+
+// login returns the user whom an actor stands for.
+func login(st *state.State, a access.Actor) (spec.User, error) {
+	u, ok := st.UserOfKey(a.Key)
+	key, _ := u.Key(a.Key)
+	switch {
+	case !ok || a.User != "" && u.ID != a.User:
+		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, errors.New(
+			"the cluster doesn't know this key: its user, or the key, was removed: ask an admin for an invitation"))
+	case time.Now().UnixMilli() > key.End:
+		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, fmt.Errorf("the certificate of user %s has "+
+			"expired: an admin makes another invitation with 'shoal user update --invite %[1]s'", u.Name))
+	}
+	return u, nil
+}
+
+// Login returns the user who has an actor's key, as far as this manager knows.
+func (m *Manager) Login(a access.Actor) (u spec.User, err error) {
+	m.fsm.read(func(st *state.State) { u, err = login(st, a) })
+	return u, err
+}
+
+// checker is the interceptor of the service Control.
+type checker struct{ s *service }
+
+// WrapUnary implements connect.Interceptor.
+func (c checker) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, req connect.AnyRequest) (resp connect.AnyResponse, err error) {
+		err = c.run(ctx, req.Spec().Procedure, req.Header(), req.Any(), func(ctx context.Context) error {
+			if resp, err = next(ctx, req); err == nil {
+				c.hide(userOf(ctx), resp.Any().(proto.Message))
+			}
+			return err
+		})
+		return resp, err
+	}
+}
+
+// WrapStreamingClient implements connect.Interceptor.
+func (checker) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+	return next
+}
+
+// WrapStreamingHandler implements connect.Interceptor. No stream changes anything.
+func (c checker) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
+		if access.Of(conn.RequestHeader()).User == "" {
+			return next(ctx, conn)
+		}
+		stream, err := access.ReadFirst(conn)
+		if err != nil {
+			return err
+		}
+		return c.run(ctx, conn.Spec().Procedure, conn.RequestHeader(), stream.First, func(ctx context.Context) error {
+			stream.Sending = func(m proto.Message) { c.hide(userOf(ctx), m) }
+			return next(ctx, stream)
+		})
+	}
+}
+
+// run checks a request, has it carried out, and records it.
+func (c checker) run(ctx context.Context, procedure string, h http.Header, request any, do func(context.Context) error) error {
+	if !access.CallOf(procedure).Audited && access.Of(h).User == "" {
+		return do(ctx)
+	}
+	a, audited := &act{actor: c.s.m.actorOf(ctx, h)}, false
+	a.entry, audited = access.Entry(a.actor, procedure, request)
+	if err := c.s.m.verify(); err != nil {
+		return err
+	}
+	var err error
+	c.s.m.fsm.read(func(st *state.State) {
+		describe(st, &a.entry, request)
+		if a.user, err = admit(st, a, procedure); err == nil && restricted(a.user, procedure) {
+			err = asRPCError(rights.Of(st, a.user).Check(request))
+			a.entry.Stack = cmp.Or(a.entry.Stack, stackOfNew(request))
+		}
+	})
+	if err == nil {
+		err = do(context.WithValue(ctx, actKey{}, a))
+	}
+	a.entry.Result, a.entry.Reason = access.Outcome(err)
+	// Without a leader the call is made again.
+	if !a.proposed && connect.CodeOf(err) != connect.CodeUnavailable && (audited || a.entry.Result == spec.AuditRefused) {
+		if failed := c.s.m.record(ctx, a.entry, request); err == nil {
+			return failed // nobody gets a token unrecorded
+		}
+	}
+	return err
+}
+
+// admit returns the user of a call, if there is one, or why the user's role may not make the call.
+func admit(st *state.State, a *act, procedure string) (spec.User, error) {
+	if a.actor.User == "" {
+		return spec.User{}, nil
+	}
+	u, err := login(st, a.actor)
+	if err != nil {
+		return u, err
+	}
+	a.entry.User = u.Name
+	return u, access.CallOf(procedure).Admit(u, a.entry.Action)
+}
+
+// restricted reports whether a user may make a call only for some stacks.
+func restricted(u spec.User, procedure string) bool {
+	return u.Role == spec.RoleDeploy && access.CallOf(procedure).Role == spec.RoleDeploy
+}
+
+// asRPCError gives an error of the state its code.
+func asRPCError(err error) error {
+	if _, has := errors.AsType[*connect.Error](err); has || err == nil {
+		return err
+	}
+	return rpcError(err)
+}
+
+// hide removes from an answer what a user may not see.
+func (c checker) hide(u spec.User, m proto.Message) {
+	if u.ID == "" || u.Role == spec.RoleAdmin {
+		return
+	}
+	access.Hide(m, access.Viewable, access.Own(u, func(id string) (own bool) {
+		c.s.m.fsm.read(func(st *state.State) { own = ownsService(st, u, id) })
+		return own
+	}))
+}
+
+func ownsService(st *state.State, u spec.User, id string) bool {
+	v, _ := st.ServiceByID(id)
+	return u.Deploys(spec.StackOf(v.Spec.Labels))
+}
+
+// Authorize checks a call that a user makes on a node, and records it before it begins.
+func (s *service) Authorize(
+	ctx context.Context, req *connect.Request[shoalv1.AuthorizeRequest],
+) (*connect.Response[shoalv1.AuthorizeResponse], error) {
+	r := req.Msg
+	methods := shoalv1.File_shoal_v1_shoal_proto.Services().ByName("Node").Methods()
+	method := methods.ByName(protoreflect.Name(strings.TrimPrefix(r.Procedure, "/shoal.v1.Node/")))
+	if method == nil || r.GetActor().GetUser() == "" {
+		return nil, invalid(fmt.Errorf("the leader doesn't know the call %.80q of a user: upgrade it", r.Procedure))
+	}
+	request, err := access.NewRequest(method)
+	if err == nil {
+		err = cmp.Or(proto.Unmarshal(r.Request, request), s.m.verify())
+	}
+	if err != nil {
+		return nil, err
+	}
+	a, audited := &act{actor: access.ToActor(r.Actor)}, false
+	a.entry, audited = access.Entry(a.actor, r.Procedure, request)
+	resp := &shoalv1.AuthorizeResponse{}
+	s.m.fsm.read(func(st *state.State) {
+		n, _ := st.NodeByID(r.Node)
+		a.entry.Node = n.Name
+		describe(st, &a.entry, request)
+		if a.user, err = admit(st, a, r.Procedure); err != nil {
+			return
+		}
+		if resp.Role = a.user.Role; restricted(a.user, r.Procedure) {
+			scope := rights.Of(st, a.user)
+			err = asRPCError(scope.CheckOnNode(request))
+			if _, loads := request.(*shoalv1.ImageLoadRequest); loads {
+				resp.Images = scope.Images()
+			}
+		} else if a.user.Role == spec.RoleDeploy {
+			for _, t := range st.TasksOfNode(r.Node) {
+				if ownsService(st, a.user, t.Service) {
+					resp.Services = append(resp.Services, t.Service)
+				}
+			}
+		}
+	})
+	a.entry.Result, a.entry.Reason = access.Outcome(err)
+	if _, forwards := request.(*shoalv1.ForwardRequest); err == nil && audited && !forwards {
+		a.entry.Result, resp.Entry = spec.AuditStarted, a.entry.ID
+	}
+	if a.user.ID != "" && (audited || a.entry.Result == spec.AuditRefused) {
+		err = cmp.Or(err, s.m.record(ctx, a.entry, request))
+	}
+	return connect.NewResponse(resp), err
+}
+
+// ReadView answers a container whose API is read-only.
+func (s *service) ReadView(
+	ctx context.Context, req *connect.Request[shoalv1.ReadViewRequest],
+) (*connect.Response[shoalv1.ReadViewResponse], error) {
+	r, has := req.Msg, false
+	if err := s.read(func(st *state.State) error {
+		t, _ := st.TaskByID(r.Task)
+		has = t.Node == r.Node && t.Spec.API == spec.APIReadOnly && !t.Status.State.Ended()
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	if !has {
+		return nil, access.Refusal("the node runs no task %.80q with a read-only API", r.Task)
+	}
+	resp := &shoalv1.ReadViewResponse{}
+	var err error
+	switch list := r.List.(type) {
+	case *shoalv1.ReadViewRequest_Services:
+		resp.Services, err = listed(ctx, s.ListServices, list.Services, (*shoalv1.ListServicesResponse).GetServices)
+	case *shoalv1.ReadViewRequest_Tasks:
+		resp.Tasks, err = listed(ctx, s.ListTasks, list.Tasks, (*shoalv1.ListTasksResponse).GetTasks)
+	case *shoalv1.ReadViewRequest_Networks:
+		resp.Networks, err = listed(ctx, s.ListNetworks, list.Networks, (*shoalv1.ListNetworksResponse).GetNetworks)
+	case *shoalv1.ReadViewRequest_Nodes:
+		resp.Nodes, err = listed(ctx, s.ListNodes, list.Nodes, (*shoalv1.ListNodesResponse).GetNodes)
+	}
+	access.Hide(resp, access.Discovery, nil)
+	return connect.NewResponse(resp), err
+}
+
+func listed[Q, A, T any](ctx context.Context, call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error),
+	request *Q, list func(*A) []T,
+) ([]T, error) {
+	resp, err := call(ctx, connect.NewRequest(cmp.Or(request, new(Q))))
+	if err != nil {
+		return nil, err
+	}
+	return list(resp.Msg), nil
+}

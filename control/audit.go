@@ -1,0 +1,244 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Limits of the entries that come without a change, each of which is written to all managers' disks.
+const (
+	refusalRate  = 20 // a second, of one account; further refusals wait
+	refusalBurst = 200
+	maxRecorded  = 1000 // in one request of a node
+)
+
+// accountOf returns whose share of the log an entry takes. Refusals have their own, so they push out no changes.
+func accountOf(e spec.AuditEntry) string {
+	who, _, _ := strings.Cut(e.User, ".") // all replicas of a service share one
+	if !strings.HasPrefix(who, "task:") {
+		who = e.User
+	}
+	if e.Result == spec.AuditRefused {
+		return who + " refused"
+	}
+	return who
+}
+
+// audited returns a command with the audit entry of the call that proposes it.
+func audited(ctx context.Context, c state.Command, level int) state.Command {
+	if a := actOf(ctx); a != nil && level >= spec.LevelUsers && c.RecordAudit == nil {
+		e := a.entry.Clipped()
+		c.Audit, a.proposed = &state.AuditRecord{Entry: e, Account: accountOf(e)}, true
+	}
+	return c
+}
+
+// record adds the entry of a request to the audit log, and returns when the managers have it.
+func (m *Manager) record(ctx context.Context, e spec.AuditEntry, request any) error {
+	e = e.Clipped()
+	needed := true
+	m.fsm.read(func(st *state.State) {
+		if needed = st.Level() >= spec.LevelUsers; needed && e.Result == spec.AuditOK && access.Repeats(&e, request) {
+			_, there := st.AuditEntry(e.ID)
+			needed = !there
+		}
+	})
+	if !needed {
+		return nil
+	}
+	ctx = context.WithoutCancel(ctx) // a caller who hangs up is recorded, too
+	if e.Result == spec.AuditRefused && !m.refusals.take(ctx, accountOf(e), refusalRate, refusalBurst) {
+		return nil
+	}
+	records := []state.AuditRecord{{Entry: e, Account: accountOf(e)}}
+	_, err := m.Propose(ctx, state.Command{RecordAudit: &state.RecordAudit{Entries: records}})
+	return err
+}
+
+// RecordAudit takes the entries of what happened on a node, and the results of the calls that Authorize has recorded.
+func (s *service) RecordAudit(
+	ctx context.Context, req *connect.Request[shoalv1.RecordAuditRequest],
+) (*connect.Response[shoalv1.RecordAuditResponse], error) {
+	if len(req.Msg.Entries) > maxRecorded {
+		return nil, invalid(fmt.Errorf("a node may send %d audit entries at once", maxRecorded))
+	}
+	worker, cmd := peer.CallerFrom(ctx).Kind == peer.Worker, &state.RecordAudit{}
+	err := s.read(func(st *state.State) error {
+		n, _ := st.NodeByID(req.Msg.Node)
+		for _, in := range req.Msg.Entries {
+			e := api.ToAuditEntry(in)
+			e.Node, e.At = n.Name, min(e.At, time.Now().UnixMilli())
+			r := state.AuditRecord{Entry: e.Clipped(), Account: accountOf(e.Clipped())}
+			old, there := st.AuditEntry(r.Entry.ID)
+			switch {
+			case st.Level() < spec.LevelUsers, e.ID == "":
+				continue
+			case there && (old.Result != spec.AuditStarted || old.Node != n.Name), !there && e.User == "":
+				continue
+			case !there && worker && localName(e.User) == "":
+				continue
+			case worker: // it could make up any number of names
+				r.Account = "node:" + n.ID
+			}
+			cmd.Entries = append(cmd.Entries, r)
+		}
+		return nil
+	})
+	if err == nil && len(cmd.Entries) > 0 {
+		if err = s.m.spend(ctx, req.Msg.Node); err == nil {
+			_, err = s.m.Propose(ctx, state.Command{RecordAudit: cmd})
+		}
+	}
+	return connect.NewResponse(&shoalv1.RecordAuditResponse{}), err
+}
+
+// ListAudit returns the audit log. Users other than admins get their own entries, and those of their stacks.
+func (s *service) ListAudit(
+	ctx context.Context, req *connect.Request[shoalv1.ListAuditRequest],
+) (*connect.Response[shoalv1.ListAuditResponse], error) {
+	r, u, resp := req.Msg, userOf(ctx), &shoalv1.ListAuditResponse{}
+	err := s.read(func(st *state.State) error {
+		if st.Level() < spec.LevelUsers {
+			return &levelError{fmt.Errorf("the audit log needs all managers at feature level %d, and the cluster is at "+
+				"level %d: upgrade them", spec.LevelUsers, st.Level())}
+		}
+		for _, e := range st.Audit() {
+			sees := u.ID == "" || u.Role == spec.RoleAdmin || e.User == u.Name && e.At >= u.Created || u.Deploys(e.Stack)
+			if sees && e.At >= r.SinceMs && (r.UntilMs == 0 || e.At <= r.UntilMs) {
+				resp.Entries = append(resp.Entries, api.AuditEntry(e))
+			}
+		}
+		return nil
+	})
+	return connect.NewResponse(resp), err
+}
+
+// describe gives an entry the name and the stack of its object, which the request may have named by an ID.
+func describe(st *state.State, e *spec.AuditEntry, request any) {
+	name, stack := "", stackOfNew(request)
+	kind, _, _ := strings.Cut(e.Action, " ")
+	if access.TaskOf(request) != "" {
+		kind = "task"
+	} else if strings.HasSuffix(e.Action, "connect") {
+		kind = "service"
+	} else if strings.HasSuffix(e.Action, " create") {
+		kind = ""
+	}
+	switch kind {
+	case "service":
+		v, _ := st.Service(e.Object)
+		name, stack = v.Spec.Name, spec.StackOf(v.Spec.Labels)
+		if r, ok := request.(*shoalv1.UpdateServiceRequest); ok {
+			e.Detail = updateDetail(v, r)
+		}
+	case "task":
+		t, _ := st.Task(e.Object)
+		v, _ := st.ServiceByID(t.Service)
+		name, stack = t.Name, spec.StackOf(v.Spec.Labels)
+	case "network":
+		n, _ := st.Network(e.Object)
+		name, stack = n.Name, spec.StackOf(n.Labels)
+	case "secret", "config":
+		b, _ := st.Blob(spec.BlobKind(kind), e.Object)
+		name, stack = b.Name, spec.StackOf(b.Labels)
+	case "node":
+		n, _ := st.Node(e.Object)
+		name = n.Name
+	case "address":
+		a, _ := st.Address(e.Object)
+		name = a.Name
+	case "user":
+		u, _ := st.User(e.Object)
+		name = u.Name
+	}
+	e.Object, e.Stack = cmp.Or(name, e.Object), stack
+}
+
+// stackOfNew returns the stack of the object that a request creates, or "".
+func stackOfNew(request any) string {
+	switch r := request.(type) {
+	case *shoalv1.CreateServiceRequest:
+		return spec.StackOf(r.GetSpec().GetLabels())
+	case *shoalv1.CreateNetworkRequest:
+		return spec.StackOf(r.Labels)
+	case *shoalv1.CreateBlobRequest:
+		return spec.StackOf(r.GetBlob().GetLabels())
+	}
+	return ""
+}
+
+// updateDetail says what an update changes: the names of fields, and of values only the image and the replicas.
+func updateDetail(v spec.Service, r *shoalv1.UpdateServiceRequest) string {
+	var words []string
+	if r.Spec != nil {
+		words = changedFields(api.ServiceSpec(v.Spec).ProtoReflect(), r.Spec.ProtoReflect())
+	}
+	if r.Replicas != nil {
+		words = append(words, fmt.Sprint("replicas=", *r.Replicas))
+	}
+	for word, asked := range map[string]bool{
+		"rollback": r.Rollback, "promote": r.Promote, "rebalance": r.Rebalance, "canary": r.Canary != nil,
+	} {
+		if asked {
+			words = append(words, word)
+		}
+	}
+	slices.Sort(words)
+	return strings.Join(words, ", ")
+}
+
+func changedFields(old, next protoreflect.Message) (out []string) {
+	fields := next.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		switch name := string(f.Name()); {
+		case name == "docker" || old.Get(f).Equal(next.Get(f)):
+		case name == "task" || name == "container":
+			out = append(out, changedFields(old.Get(f).Message(), next.Get(f).Message())...)
+		case name == "image" || name == "replicas":
+			out = append(out, name+"="+next.Get(f).String())
+		default:
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// refusedChange returns the audit entry for a step of a deploy that a user may not make.
+func refusedChange(st *state.State, a *act, ch *shoalv1.Change, err error) spec.AuditEntry {
+	var request any
+	var call string
+	switch {
+	case ch.CreateNetwork != nil:
+		call, request = "CreateNetwork", ch.CreateNetwork
+	case ch.CreateBlob != nil:
+		call, request = "CreateBlob", &shoalv1.CreateBlobRequest{Blob: ch.CreateBlob}
+	case ch.ReplaceBlob != nil:
+		call, request = "ReplaceBlob", &shoalv1.ReplaceBlobRequest{Blob: ch.ReplaceBlob}
+	case ch.CreateService != nil:
+		call, request = "CreateService", &shoalv1.CreateServiceRequest{Spec: ch.CreateService}
+	case ch.UpdateService != nil:
+		call, request = "UpdateService", &shoalv1.UpdateServiceRequest{Ref: ch.UpdateService.Name, Spec: ch.UpdateService}
+	default:
+		call, request = "RemoveService", &shoalv1.RemoveServiceRequest{Ref: ch.RemoveService}
+	}
+	e, _ := access.Entry(a.actor, "/shoal.v1.Control/"+call, request)
+	describe(st, &e, request)
+	e.User = a.user.Name
+	e.Result, e.Reason = access.Outcome(err)
+	return e
+}

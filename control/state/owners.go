@@ -1,0 +1,67 @@
+package state
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// This file tells what belongs to which stack. Nothing in it changes the state.
+
+// Stacks returns the sorted names of the stacks that have an object or a user.
+func (s *State) Stacks() []string {
+	known := map[string]bool{}
+	for v := range s.EachService() {
+		known[spec.StackOf(v.Spec.Labels)] = true
+	}
+	for _, n := range s.networks {
+		known[spec.StackOf(n.Labels)] = true
+	}
+	for _, b := range s.blobs {
+		known[spec.StackOf(b.Labels)] = true
+	}
+	for _, u := range s.users.byID {
+		for _, stack := range u.Stacks {
+			known[stack] = true
+		}
+	}
+	delete(known, "")
+	return slices.Sorted(maps.Keys(known))
+}
+
+// EachService yields the services in no order. They must not be changed or kept.
+func (s *State) EachService() iter.Seq[*spec.Service] {
+	return func(yield func(*spec.Service) bool) {
+		for _, v := range s.services {
+			if !v.removed && !yield(&v.Service) {
+				return
+			}
+		}
+	}
+}
+
+// EachSingleTask yields the tasks without a service in no order. They must not be changed or kept.
+func (s *State) EachSingleTask() iter.Seq[*spec.Task] {
+	return func(yield func(*spec.Task) bool) {
+		for _, t := range s.standalone {
+			if !yield(&t.Task) {
+				return
+			}
+		}
+	}
+}
+
+// VolumeStacks yields the name of each copy of a volume that is labeled with a stack, and that stack.
+func (s *State) VolumeStacks() iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for name, v := range s.volumes.byName {
+			for _, c := range v.copies {
+				if c.Stack != "" && !yield(name, c.Stack) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,305 @@
+package control
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	invitationLife    = 24 * time.Hour
+	maxInvitationLife = 90 * 24 * time.Hour
+	pageTokenLife     = 12 * time.Hour
+	pageTokenPrefix   = "shoal-ui-user-"
+)
+
+// rightsOf returns the name and the rights in a request, in the spelling that is stored.
+func rightsOf(in *shoalv1.User) (*spec.User, error) {
+	u := api.ToUser(in)
+	u.Role, u.Stacks, u.Grants = strings.ToLower(u.Role), slices.Compact(slices.Sorted(slices.Values(u.Stacks))), nil
+	for _, text := range in.GetGrants() {
+		g, err := spec.ParseGrant(text)
+		if err != nil {
+			return nil, invalid(err)
+		}
+		u.Grants = append(u.Grants, g.String())
+	}
+	slices.Sort(u.Grants)
+	u.Grants = slices.Compact(u.Grants)
+	return &u, nil
+}
+
+// invite gives a user a new invitation, and returns its text.
+func (s *service) invite(u *spec.User, expiresMs int64) (string, error) {
+	if expiresMs < 0 || expiresMs > maxInvitationLife.Milliseconds() {
+		return "", invalid(errors.New("an invitation can last up to 90 days: use a time like 30m or 48h"))
+	}
+	t, _, err := s.trust()
+	if err != nil {
+		return "", err
+	}
+	i := peer.Invitation{Token: peer.Token{Digest: Tokens(t, "").Digest, Secret: peer.NewSecret()}}
+	i.Managers, _ = s.m.Whereabouts()
+	u.Invitation = peer.HashSecret(i.Secret)
+	u.InvitationEnd = time.Now().UnixMilli() + cmp.Or(expiresMs, invitationLife.Milliseconds())
+	return i.String(), nil
+}
+
+// Whereabouts returns the managers' addresses and the digests of the cluster's roots, as this manager knows them.
+func (m *Manager) Whereabouts() (managers, roots []string) {
+	m.fsm.read(func(st *state.State) {
+		for _, n := range st.NodesWhere(func(n *spec.Node) bool { return n.Role == spec.RoleManager }) {
+			managers = append(managers, netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
+		}
+		if t := st.Trust(); t != nil {
+			for _, r := range t.Roots {
+				roots = append(roots, r.Digest)
+			}
+		}
+	})
+	return managers, roots
+}
+
+// Authority returns the root that signs, as this manager knows it.
+func (m *Manager) Authority() (root *peer.Root, err error) {
+	m.fsm.read(func(st *state.State) { root, err = Signer(st.Trust()) })
+	return root, err
+}
+
+// CreateUser creates a user with an invitation.
+func (s *service) CreateUser(
+	ctx context.Context, req *connect.Request[shoalv1.CreateUserRequest],
+) (*connect.Response[shoalv1.CreateUserResponse], error) {
+	u, err := rightsOf(req.Msg.User)
+	if err != nil {
+		return nil, err
+	}
+	u.ID, u.Created = spec.NewID(), time.Now().UnixMilli()
+	invitation, err := s.invite(u, req.Msg.ExpiresMs)
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.m.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Create: u}})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: invitation}), nil
+}
+
+// UpdateUser changes the rights or the keys of a user.
+func (s *service) UpdateUser(
+	ctx context.Context, req *connect.Request[shoalv1.UpdateUserRequest],
+) (_ *connect.Response[shoalv1.UpdateUserResponse], err error) {
+	r, resp := req.Msg, &shoalv1.UpdateUserResponse{}
+	c := &state.ChangeUser{Ref: r.Ref, Version: r.Version, RemoveKeys: r.RemoveKeys}
+	if r.User != nil {
+		if c.Rights, err = rightsOf(r.User); err != nil {
+			return nil, err
+		}
+	}
+	if r.Invite {
+		c.Invite = &spec.User{}
+		if resp.Invitation, err = s.invite(c.Invite, r.ExpiresMs); err != nil {
+			return nil, err
+		}
+	}
+	res, err := s.m.Propose(ctx, state.Command{ChangeUser: c})
+	if err != nil {
+		return nil, err
+	}
+	resp.User = api.User(*res.User)
+	return connect.NewResponse(resp), nil
+}
+
+// ListUsers returns users.
+func (s *service) ListUsers(
+	_ context.Context, req *connect.Request[shoalv1.ListUsersRequest],
+) (*connect.Response[shoalv1.ListUsersResponse], error) {
+	resp := &shoalv1.ListUsersResponse{}
+	err := s.read(func(st *state.State) error {
+		users, err := pick(req.Msg.Refs, st.Users, st.User)
+		for _, u := range users {
+			resp.Users = append(resp.Users, api.User(u))
+		}
+		return err
+	})
+	return connect.NewResponse(resp), err
+}
+
+// RemoveUser removes a user.
+func (s *service) RemoveUser(
+	ctx context.Context, req *connect.Request[shoalv1.RemoveUserRequest],
+) (*connect.Response[shoalv1.RemoveUserResponse], error) {
+	_, err := s.m.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Ref: req.Msg.Ref, Remove: true}})
+	return connect.NewResponse(&shoalv1.RemoveUserResponse{}), err
+}
+
+// AcceptInvitation adds a key to the user who was invited.
+func (s *service) AcceptInvitation(
+	ctx context.Context, req *connect.Request[shoalv1.AcceptInvitationRequest],
+) (*connect.Response[shoalv1.Login], error) {
+	pub, err := peer.CheckRequest(req.Msg.Csr)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	now := time.Now()
+	key := spec.UserKey{
+		ID: peer.KeyID(pub), Device: spec.AuditEntry{Object: req.Msg.Device}.Clipped().Object, Created: now.UnixMilli(),
+		End: now.Add(peer.CertificateLife).UnixMilli(), Invitation: peer.HashSecret(req.Msg.Secret),
+	}
+	var users []spec.User
+	if err := s.read(func(st *state.State) error { users = st.Users(); return nil }); err != nil {
+		return nil, err
+	}
+	u, change, why := invited(users, key)
+	if a := actOf(ctx); a != nil && u.ID != "" {
+		if a.entry.Object = u.Name; why == "" {
+			a.entry.User, a.entry.Via = u.Name, access.ViaContext
+		}
+	}
+	if why != "" {
+		denied := connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
+			"the invitation %s: an admin makes another with 'shoal user update --invite %s'", why, cmp.Or(u.Name, "USER")))
+		denied.Meta().Set(wrongTokenHeader, "1")
+		return nil, denied
+	}
+	return s.certifyUser(ctx, change, pub)
+}
+
+// invited returns the user whose invitation a key comes with, and the change that accepts the key, or else why not.
+func invited(users []spec.User, key spec.UserKey) (_ spec.User, _ *state.ChangeUser, why string) {
+	for _, u := range users {
+		used := slices.IndexFunc(u.Keys, func(k spec.UserKey) bool { return bytes.Equal(k.Invitation, key.Invitation) })
+		switch {
+		case used >= 0 && u.Keys[used].ID == key.ID && key.Created < u.Keys[used].End: // the first answer was lost
+			return u, &state.ChangeUser{Ref: u.ID, RenewKey: &key}, ""
+		case used >= 0:
+			return u, nil, "was used before"
+		case !bytes.Equal(u.Invitation, key.Invitation):
+		case key.Created > u.InvitationEnd:
+			return u, nil, "has expired"
+		default:
+			return u, &state.ChangeUser{Ref: u.ID, AddKey: &key}, ""
+		}
+	}
+	return spec.User{}, nil, "is wrong or was replaced, or its user was removed"
+}
+
+// RenewLogin gives the calling user another certificate for the same key.
+func (s *service) RenewLogin(
+	ctx context.Context, req *connect.Request[shoalv1.RenewLoginRequest],
+) (*connect.Response[shoalv1.Login], error) {
+	pub, err := peer.CheckRequest(req.Msg.Csr)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	a := actOf(ctx)
+	if a == nil || a.user.ID == "" || peer.KeyID(pub) != a.actor.Key {
+		return nil, invalid(errors.New("only a user can renew a certificate, for the key that the call comes with"))
+	}
+	key := &spec.UserKey{ID: a.actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
+	return s.certifyUser(ctx, &state.ChangeUser{Ref: a.user.ID, RenewKey: key}, pub)
+}
+
+// certifyUser proposes a change of a user's key, and signs the key.
+func (s *service) certifyUser(
+	ctx context.Context, c *state.ChangeUser, pub crypto.PublicKey,
+) (*connect.Response[shoalv1.Login], error) {
+	t, cluster, err := s.trust()
+	if err != nil {
+		return nil, err
+	}
+	root, err := Signer(t)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	res, err := s.m.Propose(ctx, state.Command{ChangeUser: c})
+	if err != nil {
+		return nil, err
+	}
+	der, err := root.SignUser(pub, res.User.Name, cluster.ID)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	out := &shoalv1.Login{
+		User: api.User(*res.User), Cluster: cluster.ID,
+		Certificate: &shoalv1.Certificate{Chain: [][]byte{der}, Roots: roots(t)},
+	}
+	out.Managers, _ = s.m.Whereabouts()
+	return connect.NewResponse(out), nil
+}
+
+// ShowLogin returns the user who calls.
+func (s *service) ShowLogin(
+	ctx context.Context, _ *connect.Request[shoalv1.ShowLoginRequest],
+) (*connect.Response[shoalv1.ShowLoginResponse], error) {
+	resp := &shoalv1.ShowLoginResponse{}
+	if u := userOf(ctx); u.ID != "" {
+		resp.User = api.User(u)
+	}
+	return connect.NewResponse(resp), nil
+}
+
+// pageToken returns the token of a key for the page. Like the page's other tokens, it derives from the managers'
+// join token.
+func pageToken(t *state.Trust, key string, end int64) string {
+	text := fmt.Sprintf("%s%s-%d", pageTokenPrefix, key, end)
+	mac := hmac.New(sha256.New, []byte(t.Tokens[spec.RoleManager].Secret))
+	mac.Write([]byte(text))
+	return fmt.Sprintf("%s-%x", text, mac.Sum(nil)[:20])
+}
+
+// ShowPageToken returns a token with which the calling user signs in to the page.
+func (s *service) ShowPageToken(
+	ctx context.Context, _ *connect.Request[shoalv1.ShowPageTokenRequest],
+) (*connect.Response[shoalv1.ShowPageTokenResponse], error) {
+	t, _, err := s.trust()
+	if err != nil {
+		return nil, err
+	}
+	if userOf(ctx).ID == "" {
+		return nil, connect.NewError(connect.CodeFailedPrecondition,
+			errors.New("only users have personal tokens: run this in a context that was added with an invitation"))
+	}
+	end := time.Now().Add(pageTokenLife).UnixMilli()
+	token := strings.ToUpper(pageTokenPrefix) + pageToken(t, actOf(ctx).actor.Key, end)[len(pageTokenPrefix):]
+	return connect.NewResponse(&shoalv1.ShowPageTokenResponse{Token: token, EndMs: end}), nil
+}
+
+// CheckPageToken returns the user of a personal token.
+func (s *service) CheckPageToken(
+	_ context.Context, req *connect.Request[shoalv1.CheckPageTokenRequest],
+) (*connect.Response[shoalv1.CheckPageTokenResponse], error) {
+	t, _, err := s.trust()
+	if err != nil {
+		return nil, err
+	}
+	token := strings.ToLower(strings.TrimSpace(req.Msg.Token))
+	key, rest, _ := strings.Cut(strings.TrimPrefix(token, pageTokenPrefix), "-")
+	rest, _, _ = strings.Cut(rest, "-")
+	end, _ := strconv.ParseInt(rest, 10, 64)
+	if !hmac.Equal([]byte(token), []byte(pageToken(t, key, end))) || time.Now().UnixMilli() > end {
+		return nil, access.Refusal("this token is wrong or has expired: 'shoal token ui --personal' prints another")
+	}
+	u, err := s.m.Login(access.Actor{Key: key})
+	return connect.NewResponse(&shoalv1.CheckPageTokenResponse{User: api.User(u), Key: key, EndMs: end}), err
+}

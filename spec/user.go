@@ -1,0 +1,122 @@
+package spec
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// LevelUsers is the feature level that has users, the audit log and read-only APIs.
+const LevelUsers = 12
+
+// Roles of users. Each may do what those before it may.
+const (
+	RoleView   = "view"
+	RoleDeploy = "deploy"
+	RoleAdmin  = "admin"
+)
+
+// Limits of users.
+const (
+	MaxUsers      = 1000
+	MaxUserKeys   = 16
+	MaxUserStacks = 256
+	MaxUserGrants = 256
+)
+
+// Labels that say which stack an object belongs to.
+const (
+	// LabelStack is Docker's. Removing the stack removes the object.
+	LabelStack = "com.docker.stack.namespace"
+	// LabelOwner gives a network, secret or config to a stack's users, and not to the stack itself.
+	LabelOwner = "net.shoal.stack"
+)
+
+// StackOf returns the stack that an object with these labels belongs to, or "".
+func StackOf(labels map[string]string) string {
+	if stack := labels[LabelStack]; stack != "" {
+		return stack
+	}
+	return labels[LabelOwner]
+}
+
+// User is somebody who works with the cluster from another machine.
+type User struct {
+	ID     string   `json:"id,omitempty" level:"12"`
+	Name   string   `json:"name,omitempty" level:"12"`
+	Role   string   `json:"role,omitempty" level:"12"`
+	Stacks []string `json:"stacks,omitempty" level:"12"` // of RoleDeploy
+	Grants []string `json:"grants,omitempty" level:"12"` // of RoleDeploy; see ParseGrant
+
+	Keys []UserKey `json:"keys,omitempty" level:"12"`
+	// Invitation is the hash of the secret of the latest invitation, until a key is added with it.
+	Invitation    []byte `json:"invitation,omitempty" level:"12"`
+	InvitationEnd int64  `json:"invitation_end,omitempty" level:"12"` // Unix milliseconds
+
+	Version uint64 `json:"version,omitempty" level:"12"` // changes with the rights, and not with the keys
+	Created int64  `json:"created,omitempty" level:"12"` // Unix milliseconds
+}
+
+// UserKey stands for one machine of a user.
+type UserKey struct {
+	ID      string `json:"id,omitempty" level:"12"`     // digest of the public key
+	Device  string `json:"device,omitempty" level:"12"` // the name that the machine gave itself
+	Created int64  `json:"created,omitempty" level:"12"`
+	End     int64  `json:"end,omitempty" level:"12"` // of its latest certificate, in Unix milliseconds
+	// Invitation is the hash of the secret that it was added with.
+	Invitation []byte `json:"invitation,omitempty" level:"12"`
+}
+
+// Key returns the user's key of an ID.
+func (u User) Key(id string) (UserKey, bool) {
+	if i := slices.IndexFunc(u.Keys, func(k UserKey) bool { return k.ID == id }); i >= 0 {
+		return u.Keys[i], true
+	}
+	return UserKey{}, false
+}
+
+// HasRole reports whether the user has a role, or a greater one.
+func (u User) HasRole(role string) bool {
+	roles := []string{RoleView, RoleDeploy, RoleAdmin}
+	return slices.Contains(roles, role) && slices.Index(roles, u.Role) >= slices.Index(roles, role)
+}
+
+// Deploys reports whether a stack is among the user's.
+func (u User) Deploys(stack string) bool { return slices.Contains(u.Stacks, stack) }
+
+var userName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@+-]{0,63}$`)
+
+// Validate reports the first thing that is wrong with the name and the rights.
+func (u User) Validate() error {
+	switch {
+	case !userName.MatchString(u.Name):
+		return fmt.Errorf("user name %.80q: use 1 to 64 letters, digits and characters of _.@+-, "+
+			"and begin with a letter or digit", u.Name)
+	case !u.HasRole(RoleView):
+		return fmt.Errorf("user %s: role %.80q: use view, deploy or admin", u.Name, u.Role)
+	case u.Role == RoleDeploy && len(u.Stacks) == 0:
+		return fmt.Errorf("user %s: the role deploy needs a stack: name one with --stack", u.Name)
+	case u.Role != RoleDeploy && len(u.Stacks)+len(u.Grants) > 0:
+		return fmt.Errorf("user %s: stacks and grants are for the role deploy, and don't apply to %s", u.Name, u.Role)
+	case len(u.Stacks) > MaxUserStacks || len(u.Grants) > MaxUserGrants:
+		return fmt.Errorf("user %s has %d stacks and %d grants: use at most %d and %d",
+			u.Name, len(u.Stacks), len(u.Grants), MaxUserStacks, MaxUserGrants)
+	}
+	for _, stack := range u.Stacks {
+		if err := ValidateName("stack", stack); err != nil {
+			return fmt.Errorf("user %s: %w", u.Name, err)
+		}
+	}
+	for _, text := range u.Grants {
+		if _, err := ParseGrant(text); err != nil {
+			return fmt.Errorf("user %s: %w", u.Name, err)
+		}
+	}
+	return nil
+}
+
+// NameInStack reports whether a name begins with that of a stack and an underscore, in any letter case.
+func NameInStack(name, stack string) bool {
+	return len(name) > len(stack) && name[len(stack)] == '_' && strings.EqualFold(name[:len(stack)], stack)
+}
