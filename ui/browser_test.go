@@ -69,7 +69,9 @@ func (f *fake) grow() {
 	f.networks = []*shoalv1.Network{{Id: "net", Name: markup, Driver: "overlay"}}
 	f.checks = []*check{{Name: "disk", Status: levelWarn, Message: markup, Hint: "run 'shoal " + markup + "'"}}
 	n, s, t := f.nodes[0], f.services[0], f.tasks[0]
-	n.Name, n.Build = markup, markup
+	n.Name, n.Build, n.Labels = markup, markup, map[string]string{"zone": markup}
+	s.Spec.Labels = map[string]string{spec.LabelStack: markup}
+	f.volumes.Copies = []*shoalv1.VolumeCopy{{Name: markup, Node: "node1", NodeName: "node1", Stack: markup}}
 	s.Spec.Name, s.Spec.Task.Command = markup, []string{markup, markup}
 	s.UpdateStatus = &shoalv1.UpdateStatus{State: spec.UpdatePaused, Message: markup}
 	s.Spec.Routes = []*shoalv1.Route{{Host: "shop.test", Port: 80}}

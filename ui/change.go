@@ -55,7 +55,7 @@ func (s *Server) work(ctx context.Context, ch change) (*plan, error) {
 }
 
 // plan answers what a change would do.
-func (s *Server) plan(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) plan(w http.ResponseWriter, r *http.Request, _ *session) error {
 	var ch change
 	if !read(w, r, &ch) {
 		return nil
@@ -70,7 +70,7 @@ func (s *Server) plan(w http.ResponseWriter, r *http.Request) error {
 }
 
 // apply makes a change, if the service is still as it was when the change was planned.
-func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) apply(w http.ResponseWriter, r *http.Request, ses *session) error {
 	var ch change
 	if !read(w, r, &ch) {
 		return nil
@@ -82,13 +82,17 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	c := s.cfg.Client
+	if s.cfg.As != nil && ses.person == nil {
+		c = s.cfg.As("", "", tokenActor, remoteIP(r))
+	}
 	if p.node != nil {
-		_, err = s.cfg.Client.Control.UpdateNode(ctx, connect.NewRequest(p.node))
+		_, err = c.Control.UpdateNode(ctx, connect.NewRequest(p.node))
 	} else {
 		if p.Version != ch.Version {
 			return connect.NewError(connect.CodeAborted, errors.New("the service was changed by somebody else in the meantime: look at it again"))
 		}
-		_, err = s.cfg.Client.UpdateService(ctx, p.service)
+		_, err = c.UpdateService(ctx, p.service)
 	}
 	if err != nil {
 		return err

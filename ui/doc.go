@@ -10,5 +10,6 @@
 //	        ── POST /api/apply     the change
 //
 // The state of the cluster is read once for all browsers, and only while there are any (feed.go).
-// The same holds for doctor on the nodes (doctor.go).
+// The same holds for doctor on the nodes (doctor.go). Sessions of personal tokens share none of this
+// with others (children.go).
 package ui

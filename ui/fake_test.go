@@ -31,6 +31,7 @@ type fake struct {
 	mu       sync.Mutex
 	secret   string // of the managers' join token
 	away     bool   // no leader responds
+	role     string // of the user with a personal token; "": there is none
 	nodes    []*shoalv1.NodeInfo
 	networks []*shoalv1.Network
 	services []*shoalv1.Service

@@ -35,6 +35,8 @@ type feed struct {
 	c      *client.Client
 	doctor *examiner
 	output lastLines
+	// mayRead reports whether c may read a service's logs.
+	mayRead func(*shoalv1.Service) bool
 
 	changedMu sync.Mutex
 	changed   map[key]bool // services by name
@@ -60,8 +62,8 @@ type managers struct {
 	Since int64  `json:"since,omitempty"`
 }
 
-func newFeed(c *client.Client) *feed {
-	return &feed{board: newBoard(), c: c, doctor: &examiner{c: c}, changed: map[key]bool{},
+func newFeed(c *client.Client, mayRead func(*shoalv1.Service) bool) *feed {
+	return &feed{board: newBoard(), c: c, mayRead: mayRead, doctor: &examiner{c: c}, changed: map[key]bool{},
 		services: map[string]string{}, tasksOf: map[string]map[string]bool{}, problems: map[string]problem{}}
 }
 
@@ -294,6 +296,9 @@ func (f *feed) replace(oldNames, oldTasks []string, services []*shoalv1.Service,
 		f.services[s.GetSpec().GetName()] = s.Id
 		row := toService(s)
 		if p := serviceProblem(s, of[s.Id], f.nodeNames, time.Now()); p != nil {
+			if !f.mayRead(s) {
+				p.ended, p.HintAtLogs = nil, ""
+			}
 			p.Output = f.output.of(s, p.ended)
 			f.problems[s.Id], row.Problem = *p, p
 		} else {

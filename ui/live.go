@@ -76,9 +76,11 @@ func (s *Server) pump(w http.ResponseWriter, r *http.Request, every time.Duratio
 		case <-s.ctx.Done():
 			return
 		case <-life.C:
-			if s.sessions.of(r) == nil {
+			ses := s.sessions.of(r)
+			if ses == nil {
 				return
 			}
+			s.followUser(ses)
 			err = out.send(nil)
 			continue
 		case <-over:
@@ -110,7 +112,7 @@ func (s *Server) subscribe() (*feed, *subscriber) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.feed == nil {
-		f := newFeed(s.cfg.Client)
+		f := newFeed(s.cfg.Client, s.mayReadLogs)
 		if s.feed = f; s.ctx.Err() == nil {
 			s.wg.Go(func() { s.runWhileWatched(f) })
 		}

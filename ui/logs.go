@@ -75,6 +75,9 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error 
 	if err != nil {
 		return err
 	}
+	if !s.mayReadLogs(svc) {
+		return denied("your role doesn't allow this service's logs: ask an admin for its stack")
+	}
 	ctx, cancel := context.WithCancel(r.Context())
 	var pending batch
 	over := make(chan struct{})

@@ -17,16 +17,17 @@ import (
 // nodeRow, serviceRow, taskRow and networkRow are what the page knows of all objects. A cluster can
 // have tens of thousands, so they have no more than lists show.
 type nodeRow struct {
-	Name         string  `json:"name"`
-	Role         string  `json:"role"`
-	Leader       bool    `json:"leader,omitempty"`
-	Status       string  `json:"status"`
-	Availability string  `json:"availability"`
-	Message      string  `json:"message,omitempty"`
-	Addr         string  `json:"addr,omitempty"`
-	CPUs         float64 `json:"cpus,omitempty"`
-	Memory       int64   `json:"memory,omitempty"`
-	Build        string  `json:"build,omitempty"`
+	Name         string   `json:"name"`
+	Role         string   `json:"role"`
+	Leader       bool     `json:"leader,omitempty"`
+	Status       string   `json:"status"`
+	Availability string   `json:"availability"`
+	Message      string   `json:"message,omitempty"`
+	Addr         string   `json:"addr,omitempty"`
+	CPUs         float64  `json:"cpus,omitempty"`
+	Memory       int64    `json:"memory,omitempty"`
+	Build        string   `json:"build,omitempty"`
+	Labels       []string `json:"labels,omitempty"`
 }
 
 type serviceRow struct {
@@ -45,6 +46,7 @@ type serviceRow struct {
 	Problem  *problem   `json:"problem,omitempty"`
 	Guarded  bool       `json:"guarded,omitempty"` // it has rules about who may connect
 	Version  uint64     `json:"version"`
+	Stack    string     `json:"stack,omitempty"`
 }
 
 // updateRow is a service's last update or rollback.
@@ -109,13 +111,14 @@ func clip(s string, most int) string {
 
 func toNode(n *shoalv1.NodeInfo) nodeRow {
 	return nodeRow{Name: n.Name, Role: n.Role, Leader: n.Leader, Status: n.Status, Availability: n.Availability, Message: short(n.Message), Addr: n.Addr,
-		CPUs: float64(n.NanoCpus) / 1e9, Memory: n.Memory, Build: n.Build}
+		CPUs: float64(n.NanoCpus) / 1e9, Memory: n.Memory, Build: n.Build, Labels: pairs(n.GetLabels())}
 }
 
 func toService(s *shoalv1.Service) serviceRow {
 	sp := s.GetSpec()
 	r := serviceRow{Name: sp.GetName(), Mode: cmp.Or(sp.GetMode(), spec.ModeReplicated), Want: client.Desired(s), Running: int(s.Running), Stale: int(s.Stale),
 		Image: program(sp.GetTask()), Guarded: len(sp.GetAllowFrom())+len(sp.GetAllowTo()) > 0, Version: s.Version}
+	r.Stack = spec.StackOf(sp.GetLabels())
 	r.Canary, r.Routed = toCanary(s), len(sp.GetRoutes()) > 0
 	if u := s.UpdateStatus; u != nil {
 		r.Update = &updateRow{u.State, short(u.Message), cmp.Or(u.CompletedAtMs, u.StartedAtMs)}

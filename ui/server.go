@@ -17,10 +17,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 )
 
@@ -38,6 +40,9 @@ var dist embed.FS
 // Config is what a Server needs.
 type Config struct {
 	Client *client.Client
+	// As returns a client that acts as a user, by the IDs of the user and of a key. Without a user it has
+	// full rights, and the audit log has its calls under name. nil: Client makes all calls.
+	As func(user, key, name, source string) *client.Client
 	// Hosts are the names by which browsers reach the page, besides addresses and localhost. Without
 	// TLS, others are rejected: a page elsewhere could give its own name this server's address.
 	Hosts []string
@@ -61,8 +66,17 @@ type Server struct {
 
 	routeLists shared[*routeList] // by service
 
-	mu   sync.Mutex
-	feed *feed // nil: nobody looks
+	usages     shared[*usage]
+	stackLists shared[*listing[*stackRow]]
+	copies     shared[[]volumeRow]
+	audits     shared[[]auditRow]
+	logins     shared[struct{}]
+
+	user atomic.Pointer[shoalv1.User] // whom cfg.Client acts as; nil: it has full rights
+
+	mu       sync.Mutex
+	feed     *feed // nil: nobody looks
+	children map[seat]*child
 }
 
 // New returns a Server. It asks the cluster nothing until somebody looks.
@@ -80,27 +94,28 @@ func New(cfg Config) *Server {
 		}
 		return Token(ctx, cfg.Client, scope)
 	})
+	if cfg.As != nil {
+		s.sessions.personal = s.checkPersonal
+	}
 	s.mux.HandleFunc("/", s.static)
 	s.mux.HandleFunc("POST /api/session", s.signIn)
-	s.mux.HandleFunc("GET /api/session", s.signed(func(w http.ResponseWriter, _ *http.Request, ses *session) error {
-		return reply(w, map[string]any{"scope": ses.scope})
-	}))
-	s.mux.HandleFunc("DELETE /api/session", s.signed(func(w http.ResponseWriter, r *http.Request, _ *session) error {
-		s.sessions.drop(r)
-		http.SetCookie(w, cookie(r, "", -1))
-		return reply(w, struct{}{})
-	}))
-	s.mux.HandleFunc("GET /api/live", s.stream(s.live))
-	s.mux.HandleFunc("GET /api/services/{id}", s.signed(s.service))
-	s.mux.HandleFunc("GET /api/services/{id}/logs", s.stream(s.logs))
-	s.mux.HandleFunc("GET /api/services/{id}/backends", s.signed(s.backends))
-	s.mux.HandleFunc("GET /api/services/{id}/requests", s.signed(s.requests))
-	s.mux.HandleFunc("GET /api/addresses", s.signed(s.addresses))
-	s.mux.HandleFunc("GET /api/routes", s.signed(s.routes))
-	s.mux.HandleFunc("GET /api/traffic", s.signed(s.traffic))
-	s.mux.HandleFunc("GET /api/trace", s.signed(s.trace))
-	s.mux.HandleFunc("POST /api/plan", s.full(s.plan))
-	s.mux.HandleFunc("POST /api/apply", s.full(s.apply))
+	s.mux.HandleFunc("GET /api/session", s.signed((*Server).showSession))
+	s.mux.HandleFunc("DELETE /api/session", s.signed((*Server).signOut))
+	s.mux.HandleFunc("GET /api/live", s.stream((*Server).live))
+	s.mux.HandleFunc("GET /api/services/{id}", s.signed((*Server).service))
+	s.mux.HandleFunc("GET /api/services/{id}/logs", s.stream((*Server).logs))
+	s.mux.HandleFunc("GET /api/services/{id}/backends", s.signed((*Server).backends))
+	s.mux.HandleFunc("GET /api/services/{id}/requests", s.signed((*Server).requests))
+	s.mux.HandleFunc("GET /api/addresses", s.signed((*Server).addresses))
+	s.mux.HandleFunc("GET /api/routes", s.signed((*Server).routes))
+	s.mux.HandleFunc("GET /api/traffic", s.signed((*Server).traffic))
+	s.mux.HandleFunc("GET /api/trace", s.signed((*Server).trace))
+	s.mux.HandleFunc("GET /api/usage", s.signed((*Server).usage))
+	s.mux.HandleFunc("GET /api/stacks", s.signed((*Server).stacks))
+	s.mux.HandleFunc("GET /api/volumes", s.signed((*Server).volumes))
+	s.mux.HandleFunc("GET /api/audit", s.signed((*Server).audit))
+	s.mux.HandleFunc("POST /api/plan", s.full((*Server).plan))
+	s.mux.HandleFunc("POST /api/apply", s.full((*Server).apply))
 	s.mux.HandleFunc("/api/", func(w http.ResponseWriter, _ *http.Request) {
 		fail(w, http.StatusNotFound, "no such call: the page and the agent may be of different versions: load the page again")
 	})
@@ -204,48 +219,67 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, errMany):
 		fail(w, http.StatusTooManyRequests, err.Error())
-	case errors.Is(err, errToken), errors.Is(err, errCode), errors.Is(err, errJoin):
+	case errors.Is(err, errToken), errors.Is(err, errCode), errors.Is(err, errJoin),
+		errors.Is(err, errPersonal), errors.Is(err, errNoUsers):
 		fail(w, http.StatusUnauthorized, err.Error())
 	case err != nil:
 		fail(w, http.StatusServiceUnavailable, "the token can't be checked: "+client.Message(err)+"; 'shoal ui' on a manager needs no token")
 	default:
 		http.SetCookie(w, cookie(r, id, int(sessionLife.Seconds())))
-		_ = reply(w, map[string]any{"scope": ses.scope, "key": ses.key})
+		own, done := s.serverOf(ses, r)
+		defer done()
+		out := own.describe(ses)
+		out.Key = ses.key
+		_ = reply(w, out)
 	}
 }
 
+func (s *Server) signOut(w http.ResponseWriter, r *http.Request, _ *session) error {
+	s.sessions.drop(r)
+	http.SetCookie(w, cookie(r, "", -1))
+	return reply(w, struct{}{})
+}
+
+// handler answers a call. It gets the Server whose client has the session's rights.
+type handler func(*Server, http.ResponseWriter, *http.Request, *session) error
+
 // signed wraps a call that only somebody who signed in can make.
-func (s *Server) signed(fn func(http.ResponseWriter, *http.Request, *session) error) http.HandlerFunc {
+func (s *Server) signed(fn handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ses := s.sessions.of(r)
 		if ses == nil {
 			fail(w, http.StatusUnauthorized, "sign in first")
 			return
 		}
-		if err := fn(w, r, ses); err != nil && r.Context().Err() == nil {
+		own, done := s.serverOf(ses, r)
+		defer done()
+		if err := fn(own, w, r, ses); err != nil && r.Context().Err() == nil {
 			failed(w, err)
 		}
 	}
 }
 
 // full wraps a call that changes something. Plans count, too: they ask registries.
-func (s *Server) full(fn func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
-	return s.signed(func(w http.ResponseWriter, r *http.Request, ses *session) error {
+func (s *Server) full(fn handler) http.HandlerFunc {
+	return s.signed(func(own *Server, w http.ResponseWriter, r *http.Request, ses *session) error {
 		if ses.scope != Full {
 			fail(w, http.StatusForbidden, "you signed in with a read-only token: 'shoal token ui' prints one that can change things")
 			return nil
 		}
-		return fn(w, r)
+		if own.describe(ses).Scope != Full {
+			return denied("your role changes nothing: ask an admin for the role deploy")
+		}
+		return fn(own, w, r, ses)
 	})
 }
 
 // stream wraps a call that lasts as long as its browser looks.
-func (s *Server) stream(fn func(http.ResponseWriter, *http.Request, *session) error) http.HandlerFunc {
-	return s.signed(func(w http.ResponseWriter, r *http.Request, ses *session) error {
+func (s *Server) stream(fn handler) http.HandlerFunc {
+	return s.signed(func(own *Server, w http.ResponseWriter, r *http.Request, ses *session) error {
 		select {
 		case s.streams <- struct{}{}:
 			defer func() { <-s.streams }()
-			return fn(w, r, ses)
+			return fn(own, w, r, ses)
 		default:
 			fail(w, http.StatusServiceUnavailable, "too many browsers look at this page: close some, or use another manager")
 			return nil
@@ -261,6 +295,10 @@ func failed(w http.ResponseWriter, err error) {
 		code = http.StatusNotFound
 	case connect.CodeInvalidArgument, connect.CodeFailedPrecondition, connect.CodeAlreadyExists:
 		code = http.StatusUnprocessableEntity
+	case connect.CodePermissionDenied:
+		code = http.StatusForbidden
+	case connect.CodeUnauthenticated:
+		code = http.StatusUnauthorized
 	case connect.CodeAborted:
 		code = http.StatusConflict
 	case connect.CodeDeadlineExceeded:

@@ -38,6 +38,7 @@ type serviceDetail struct {
 	Image    string              `json:"image,omitempty"`
 	Args     string              `json:"args"`
 	Previous bool                `json:"previous"` // it can be rolled back
+	Spec     []setting           `json:"spec"`
 }
 
 // service answers with a serviceDetail.
@@ -49,7 +50,7 @@ func (s *Server) service(w http.ResponseWriter, r *http.Request, _ *session) err
 		return err
 	}
 	task := svc.GetSpec().GetTask()
-	d := serviceDetail{VIPs: map[string][]string{}, Previous: svc.PreviousSpec != nil}
+	d := serviceDetail{VIPs: map[string][]string{}, Previous: svc.PreviousSpec != nil, Spec: settings(svc)}
 	args := task.GetCommand()
 	if d.Image, _, _ = strings.Cut(task.GetContainer().GetImage(), "@"); d.Image == "" && len(args) > 0 {
 		args = args[1:] // the program stays

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
 const (
@@ -35,11 +37,14 @@ type session struct {
 	token   string // "": signed in with a one-time code, by who can use the agent's socket
 	ends    time.Time
 	checked time.Time
+	person  *person // nil: the token isn't a personal one
 }
 
 // sessions are those who signed in, by what their cookie says.
 type sessions struct {
 	token func(ctx context.Context, scope Scope) (string, error)
+	// personal checks a personal token. nil: they are refused.
+	personal func(ctx context.Context, token string) (*shoalv1.CheckPageTokenResponse, error)
 
 	mu    sync.Mutex
 	by    map[string]*session
@@ -99,6 +104,9 @@ func (s *sessions) enter(ctx context.Context, token, code string) (string, *sess
 	}
 	if !s.mayTry(token) {
 		return "", nil, errMany
+	}
+	if strings.HasPrefix(strings.ToUpper(token), personalPrefix) {
+		return s.enterPerson(ctx, ses, token)
 	}
 	for _, scope := range scopes {
 		want, err := s.token(ctx, scope)
@@ -184,6 +192,10 @@ func (s *sessions) of(r *http.Request) *session {
 		ses.checked = time.Now()
 	}
 	s.mu.Unlock()
+	if ses.person != nil && !s.stillValid(r.Context(), ses.person) {
+		s.drop(r)
+		return nil
+	}
 	if check {
 		// Without a leader, nobody can have replaced the token.
 		if now, err := s.token(r.Context(), ses.scope); err == nil && now != ses.token {

@@ -1,19 +1,34 @@
 // The frame around all pages, and which page an address leads to.
 import { render } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { AuditPage } from "./audit";
 import { DoorPage } from "./door";
 import { EventsPage } from "./events";
 import { clock, facts, number } from "./format";
-import { useEventValue } from "./hooks";
+import { useEventValue, usePoll } from "./hooks";
+import { MapPage } from "./map";
 import { NetworksPage } from "./networks";
 import { NodePage, NodesPage } from "./nodes";
 import { Overview } from "./overview";
 import { Empty, Failure } from "./parts";
+import { mayDrain, mayReadAudit, type Rights } from "./rights";
 import { ServicePage } from "./service";
 import { SignIn, useSession } from "./signin";
+import { StacksPage } from "./stacks";
 import { cluster, useLiveCluster } from "./store";
+import { VolumesPage } from "./volumes";
 
-const PAGES = { "": "Overview", nodes: "Nodes", networks: "Networks", door: "Front door", events: "Events" };
+const PAGES = {
+  "": "Overview",
+  stacks: "Stacks",
+  nodes: "Nodes",
+  volumes: "Volumes",
+  networks: "Networks",
+  map: "Map",
+  door: "Front door",
+  events: "Events",
+  audit: "Audit",
+};
 
 function Theme() {
   const [theme, setTheme] = useState(localStorage.getItem("shoal-theme") ?? "auto");
@@ -30,32 +45,30 @@ function Theme() {
   );
 }
 
-function Page({
-  page,
-  id,
-  mayChange,
-  stale,
-}: {
-  page: string;
-  id?: string;
-  mayChange: boolean;
-  stale: boolean;
-}) {
+function Page({ page, id, rights, stale }: { page: string; id?: string; rights: Rights; stale: boolean }) {
   if (!cluster.meta.managers) return <Empty>Reading the cluster…</Empty>;
   if (page === "services" && id) {
     const service = cluster.services.get(id);
     return service ? (
-      <ServicePage service={service} mayChange={mayChange} />
+      <ServicePage service={service} rights={rights} />
     ) : (
       <Empty>There is no such service.</Empty>
     );
   }
   if (page === "nodes" && id) {
     const node = cluster.nodes.get(id);
-    return node ? <NodePage node={node} mayChange={mayChange} /> : <Empty>There is no such node.</Empty>;
+    return node ? (
+      <NodePage node={node} mayChange={mayDrain(rights)} />
+    ) : (
+      <Empty>There is no such node.</Empty>
+    );
   }
   if (page === "nodes") return <NodesPage />;
   if (page === "networks") return <NetworksPage />;
+  if (page === "stacks") return <StacksPage />;
+  if (page === "volumes") return <VolumesPage />;
+  if (page === "map") return <MapPage />;
+  if (page === "audit") return <AuditPage />;
   if (page === "door") return <DoorPage />;
   if (page === "events") return <EventsPage />;
   return <Overview stale={stale} />;
@@ -70,7 +83,10 @@ function staleness(offline: string): string {
 
 const focusContent = () => document.querySelector("main")?.focus({ preventScroll: true });
 
-function App({ mayChange, signOut }: { mayChange: boolean; signOut: () => void }) {
+function App({ session, signOut }: { session: Rights; signOut: () => void }) {
+  const rights = usePoll<Rights>("/api/session", session).value ?? session; // a role can change
+  const who = rights.user ? `${rights.user} (${rights.role})` : rights.scope !== "full" && "read-only";
+  const pages = Object.entries(PAGES).filter(([path]) => path !== "audit" || mayReadAudit(rights));
   const stale = staleness(useLiveCluster());
   const address = useEventValue(window, "hashchange", () => location.hash);
   const [, page = "", id] = address.split("/");
@@ -92,19 +108,19 @@ function App({ mayChange, signOut }: { mayChange: boolean; signOut: () => void }
           Shoal
         </a>
         <nav>
-          {Object.entries(PAGES).map(([path, name]) => (
+          {pages.map(([path, name]) => (
             <a href={`#/${path}`} aria-current={page === path && "page"}>
               {name} {path === "" && wrong > 0 && <b class="tag error">{number(wrong)}</b>}
             </a>
           ))}
         </nav>
-        <small class="dim">{facts(stale ? "not live" : "live", node, !mayChange && "read-only")}</small>
+        <small class="dim">{facts(stale ? "not live" : "live", node, who)}</small>
         <Theme />
         <button onClick={signOut}>Sign out</button>
       </header>
       <main tabIndex={-1} class={stale && "stale"}>
         <Failure text={stale} />
-        <Page key={address} page={page} id={id} mayChange={mayChange} stale={stale !== ""} />
+        <Page key={address} page={page} id={id} rights={rights} stale={stale !== ""} />
       </main>
     </>
   );
@@ -114,7 +130,7 @@ function Root() {
   const { session, signIn, signOut } = useSession();
   if (!session) return null;
   if (!session.scope) return <SignIn signIn={signIn} why={session.why} />;
-  return <App mayChange={session.scope === "full"} signOut={signOut} />;
+  return <App session={session} signOut={signOut} />;
 }
 
 addEventListener("keydown", (event) => {

@@ -7,6 +7,7 @@ import { Problems, severity } from "./problems";
 import { allNodes, cluster, problemsOfNode, tasksOnNode } from "./store";
 import { Legend, Squares, TaskTable } from "./tasks";
 import type { Node } from "./types";
+import { loadText, useUsage, type Usage } from "./usage";
 
 const worstProblem = (node: Node) => problemsOfNode(node.name).at(0);
 
@@ -30,7 +31,7 @@ export function NodeLabel({ node }: { node: Node }) {
   );
 }
 
-function Tiles({ nodes, size }: { nodes: Node[]; size: number }) {
+function Tiles({ nodes, size, usage }: { nodes: Node[]; size: number; usage?: Usage }) {
   const [shown, pager] = usePage(nodes, size);
   if (nodes.length === 0) return <Empty>No node matches.</Empty>;
   return (
@@ -40,6 +41,7 @@ function Tiles({ nodes, size }: { nodes: Node[]; size: number }) {
           <li key={node.id} class={`card ${worstProblem(node)?.level ?? ""}`}>
             <NodeLabel node={node} />
             <p class="note">{facts(node.addr, count(tasksOnNode(node.id).length, "task"))}</p>
+            {usage && <p class="note">{loadText(usage.nodes[node.id])}</p>}
             <Squares tasks={tasksOnNode(node.id)} most={14} />
           </li>
         ))}
@@ -49,7 +51,7 @@ function Tiles({ nodes, size }: { nodes: Node[]; size: number }) {
   );
 }
 
-export function NodeTiles({ size }: { size: number }) {
+export function NodeTiles({ size, usage }: { size: number; usage?: Usage }) {
   const [query, field] = useSearch("nodes");
   const found = search(allNodes(), query, (node) => [
     node.name,
@@ -57,21 +59,23 @@ export function NodeTiles({ size }: { size: number }) {
     node.role,
     node.status,
     stateOf(node),
+    ...(node.labels ?? []),
   ]);
   const rank = (node: Node) => 2 * severity(worstProblem(node)) + Number(node.availability !== "active");
   const nodes = [...found].sort((a, b) => rank(b) - rank(a));
   return (
     <Section title={count(cluster.nodes.size, "node")} tools={field}>
-      <Tiles key={query} nodes={nodes} size={size} />
+      <Tiles key={query} nodes={nodes} size={size} usage={usage} />
     </Section>
   );
 }
 
 export function NodesPage() {
+  const usage = useUsage();
   return (
     <>
       <h1>Nodes</h1>
-      <NodeTiles size={48} />
+      <NodeTiles size={48} usage={usage} />
       <Legend />
     </>
   );
@@ -79,6 +83,7 @@ export function NodesPage() {
 
 export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }) {
   const { id, name, availability } = node;
+  const usage = useUsage({ node: id });
   return (
     <>
       <div class="bar">
@@ -95,6 +100,15 @@ export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }
               node.build,
             )}
           </p>
+          <p>{loadText(usage?.nodes[id])}</p>
+          {node.labels && (
+            <p class="links">
+              <span class="dim">Labels</span>
+              {node.labels.map((label) => (
+                <code>{label}</code>
+              ))}
+            </p>
+          )}
         </div>
         {mayChange && (
           <div class="buttons">
@@ -108,7 +122,7 @@ export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }
         )}
       </div>
       <Problems list={problemsOfNode(name)} />
-      <TaskTable title="Tasks" tasks={tasksOnNode(id)} />
+      <TaskTable title="Tasks" tasks={tasksOnNode(id)} usage={usage} />
       <Events about={{ type: "node", name }} />
     </>
   );

@@ -9,17 +9,21 @@ import { usePoll } from "./hooks";
 import { Logs } from "./logs";
 import { Problems } from "./problems";
 import { Requests } from "./requests";
+import { mayChange, mayReadLogs, type Rights } from "./rights";
+import { Specification, type Setting } from "./settings";
 import { isJob, networkName, tasksOfService } from "./store";
 import { TaskTable } from "./tasks";
 import { Flows, useTraffic } from "./traffic";
 import type { Service } from "./types";
 import { UpdateProgress } from "./update";
+import { useUsage } from "./usage";
 
 interface Detail {
   vips: Record<string, string[]>;
   image?: string;
   args: string;
   previous: boolean;
+  spec: Setting[];
 }
 
 function Actions({ service, detail }: { service: Service; detail: Detail }) {
@@ -83,14 +87,16 @@ function summary(service: Service, detail?: Detail): string {
   return facts(
     isJob(service) ? `${done} of ${want} done` : `${running} of ${want} running`,
     mode,
+    service.stack && `stack ${service.stack}`,
     ...vips,
     ports && `published ${ports.join(", ")}`,
   );
 }
 
-export function ServicePage({ service, mayChange }: { service: Service; mayChange: boolean }) {
+export function ServicePage({ service, rights }: { service: Service; rights: Rights }) {
   const { id, name, problem } = service;
   const detail = usePoll<Detail>(`/api/services/${id}`, service.version).value;
+  const usage = useUsage({ service: id });
   const traffic = useTraffic({ service: name });
   return (
     <>
@@ -100,17 +106,18 @@ export function ServicePage({ service, mayChange }: { service: Service; mayChang
           <p>{summary(service, detail)}</p>
           <p class="note">{service.image}</p>
         </div>
-        {mayChange && detail && <Actions service={service} detail={detail} />}
+        {mayChange(rights, service) && detail && <Actions service={service} detail={detail} />}
       </div>
       <Problems list={problem ? [{ ...problem, hint: problem.hintAtLogs ?? problem.hint }] : []} />
       <CanaryCard service={service} />
       <UpdateProgress service={service} />
-      <TaskTable title="Replicas" tasks={tasksOfService(id)} />
-      <Logs id={id} />
+      <TaskTable title="Replicas" tasks={tasksOfService(id)} usage={usage} />
+      {mayReadLogs(rights, service) && <Logs id={id} />}
       {service.routed && <Routes service={id} version={service.version} />}
       <Requests id={id} />
       <Backends service={service} />
       <Flows traffic={traffic} />
+      {detail && <Specification settings={detail.spec} />}
       <Events about={{ type: "service", name }} />
     </>
   );

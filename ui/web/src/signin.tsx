@@ -3,17 +3,17 @@ import { useEffect, useState } from "preact/hooks";
 import { call, messageOf, post, sessionKey, SIGNED_OUT } from "./api";
 import { useSubmit } from "./hooks";
 import { Command, Failure } from "./parts";
+import type { Rights } from "./rights";
 
 /** Without a scope, nobody is signed in, and `why` may give the reason. */
-interface Session {
-  scope?: "full" | "read-only";
+interface Session extends Rights {
   why?: string;
 }
 
 async function enter(proof: { token: string } | { code: string }): Promise<Session> {
-  const { scope, key } = await post<Session & { key: string }>("/api/session", proof);
+  const { key, ...session } = await post<Session & { key: string }>("/api/session", proof);
   sessionKey.set(key);
-  return { scope };
+  return session;
 }
 
 const codeInLink = () => /^#code=(\w+)$/.exec(location.hash)?.[1];
@@ -72,7 +72,8 @@ export function SignIn({ signIn, why }: { signIn: (token: string) => Promise<voi
       </form>
       <p class="dim">
         On a manager, <Command text="shoal token ui" /> prints the token. The one of{" "}
-        <Command text="shoal token ui --read-only" /> can't change anything.
+        <Command text="shoal token ui --read-only" /> can't change anything. A user signs in with the one of{" "}
+        <Command text="shoal token ui --personal" />.
       </p>
     </main>
   );

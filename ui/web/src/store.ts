@@ -102,6 +102,7 @@ export const allServices = derived("services", () => [...cluster.services.values
 export const tasksOfService = index("tasks", allTasks, (task) => [task.service ?? ""]);
 export const tasksOnNode = index("tasks", allTasks, (task) => [task.node ?? ""]);
 export const servicesOnNetwork = index("services", allServices, (service) => service.networks);
+export const servicesOfStack = index("services", allServices, (service) => [service.stack ?? ""]);
 export const problemsOfNode = index("meta", allProblems, (problem) => problem.nodes);
 
 export const nodeName = (id?: string) => (id ? (cluster.nodes.get(id)?.name ?? id) : "no node");

@@ -3,6 +3,7 @@ import { ago, byName, facts, search } from "./format";
 import { Section, Table, useSearch } from "./parts";
 import { nodeName } from "./store";
 import type { Task } from "./types";
+import { loadText, type Usage } from "./usage";
 
 /** How a task can look, the worst first. Each look has a sign, for those who don't see colours. */
 const SIGNS = {
@@ -98,7 +99,7 @@ export function Legend() {
   );
 }
 
-function taskRow(task: Task) {
+function taskRow(task: Task, usage?: Usage) {
   return (
     <tr key={task.id}>
       <th scope="row">
@@ -114,6 +115,7 @@ function taskRow(task: Task) {
         <Square look={look(task)} /> {look(task)} <small class="dim">{ago(task.at)}</small>
       </td>
       <td>{task.node ? <a href={`#/nodes/${task.node}`}>{nodeName(task.node)}</a> : "none"}</td>
+      {usage && <td>{loadText(usage.tasks[task.id])}</td>}
       <td class="text">
         {task.message ?? task.health}
         {task.failed && !hasFailed(task) && <p class="note">An earlier task {lastFailure(task)}</p>}
@@ -122,16 +124,16 @@ function taskRow(task: Task) {
   );
 }
 
-export function TaskTable({ title, tasks }: { title: string; tasks: Task[] }) {
+export function TaskTable({ title, tasks, usage }: { title: string; tasks: Task[]; usage?: Usage }) {
   const [query, field] = useSearch("tasks");
   const found = search(tasks, query, (task) => [task.name, nodeName(task.node), look(task)]);
   return (
     <Section title={title} tools={field}>
       <Table
         key={query}
-        head={["Task", "State", "Node", "Details"]}
+        head={["Task", "State", "Node", ...(usage ? ["CPU and memory"] : []), "Details"]}
         rows={worstFirst(found)}
-        row={taskRow}
+        row={(task) => taskRow(task, usage)}
         empty="No tasks."
       />
     </Section>

@@ -3,7 +3,7 @@ import { number } from "./format";
 import { usePoll, type Polled } from "./hooks";
 import { FromNodes, Section, Table } from "./parts";
 
-interface Flow {
+export interface Flow {
   source: string;
   destination: string;
   port?: number;

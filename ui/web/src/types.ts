@@ -12,6 +12,7 @@ export interface Node {
   cpus?: number;
   memory?: number;
   build?: string;
+  labels?: string[];
 }
 
 export interface Service {
@@ -30,6 +31,7 @@ export interface Service {
   routed?: boolean;
   problem?: Problem;
   guarded?: boolean;
+  stack?: string;
   version: number;
 }
 

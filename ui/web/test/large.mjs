@@ -33,6 +33,7 @@ test("a service", async () => {
   await sees(page, "950 connections"); // one on each node that is up
   await sees(page, "Search to see 900 more nodes.");
   await check("Canary", "Update", "Replicas", "Routes", "Backends", "Logs", "Who connects", "events");
+  await check("Specification");
   await section(page, "Backends").getByRole("searchbox").fill("node949");
   await sees(section(page, "Backends"), /^node949$/);
   await button(page, "Restart…").click();
@@ -59,6 +60,16 @@ test("nodes", async () => {
   await check("nodes");
   await page.locator(".tiles a").click();
   await check("Tasks");
+});
+
+test("stacks, volumes, the map and the audit log", async () => {
+  for (const name of ["Stacks", "Volumes", "Audit"]) {
+    await go(page, name);
+    await check(name);
+  }
+  await go(page, "Map");
+  await page.locator(".map path").first().waitFor({ state: "attached" });
+  await check();
 });
 
 test("networks, events, and addresses that lead nowhere", async () => {

@@ -8,9 +8,12 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"runtime"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/ui"
 )
@@ -21,9 +24,9 @@ func New(c *cli.Env) *cobra.Command {
 	var noBrowser bool
 	cmd := &cobra.Command{Use: "ui", Short: "Open a page that shows what runs where, and what is wrong", Args: cli.Exactly(0),
 		Long: `Ui serves a page about the cluster on this machine's loopback address, and prints a link to it.
-The link signs in one browser, with full access. The page is there until the command ends.
+The link signs in one browser, with your own rights. The page is there until the command ends.
 
-Run it on a manager. To see the page on another machine, forward the port with SSH:
+Run it in a context, or on a manager. From there you can forward the port with SSH:
 
   ssh -t -L 9948:127.0.0.1:9948 node1 shoal ui
 
@@ -63,11 +66,15 @@ with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`
 
 // openBrowser opens a link where there is a desktop. Root's browser would be the wrong one.
 func openBrowser(ctx context.Context, link string) {
-	if os.Geteuid() == 0 || os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {
+	opener := map[string][]string{"darwin": {"open"}, "windows": {"rundll32", "url.dll,FileProtocolHandler"}}[runtime.GOOS]
+	if opener == nil && (os.Getenv("DISPLAY") != "" || os.Getenv("WAYLAND_DISPLAY") != "") {
+		opener = []string{"xdg-open"}
+	}
+	if os.Geteuid() == 0 || opener == nil {
 		return
 	}
-	if path, err := exec.LookPath("xdg-open"); err == nil {
-		cmd := exec.CommandContext(ctx, path, link)
+	if path, err := exec.LookPath(opener[0]); err == nil {
+		cmd := exec.CommandContext(ctx, path, append(opener[1:], link)...)
 		if cmd.Start() == nil {
 			go func() { _ = cmd.Wait() }() // ends with ctx
 		}
@@ -76,7 +83,7 @@ func openBrowser(ctx context.Context, link string) {
 
 // Token returns the command for the web page's tokens, which belongs below 'token'.
 func Token(c *cli.Env) *cobra.Command {
-	var readOnly bool
+	var readOnly, personal bool
 	cmd := &cobra.Command{Use: "ui", Short: "Show the token to sign in to the cluster's page with", Args: cli.Exactly(0),
 		Long: `Ui prints a token to sign in with to the cluster's page, on any manager. The link that
 'shoal ui' prints needs none.
@@ -88,7 +95,14 @@ func Token(c *cli.Env) *cobra.Command {
 			if readOnly {
 				scope = ui.ReadOnly
 			}
-			t, err := ui.Token(cmd.Context(), c.API(), scope)
+			var t string
+			var err error
+			if personal {
+				scope = "personal"
+				t, err = personalToken(cmd.Context(), c)
+			} else {
+				t, err = ui.Token(cmd.Context(), c.API(), scope)
+			}
 			if err != nil {
 				return err
 			}
@@ -99,6 +113,16 @@ func Token(c *cli.Env) *cobra.Command {
 			return nil
 		}}
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "print the token that can't change anything")
+	cmd.Flags().BoolVar(&personal, "personal", false, "print a token with your own rights as a user, for 12 hours")
+	cmd.MarkFlagsMutuallyExclusive("read-only", "personal")
 	c.OutputFlag(cmd, "json")
 	return cmd
+}
+
+func personalToken(ctx context.Context, c *cli.Env) (string, error) {
+	resp, err := c.Control().ShowPageToken(ctx, connect.NewRequest(&shoalv1.ShowPageTokenRequest{}))
+	if err != nil {
+		return "", err
+	}
+	return resp.Msg.Token, nil
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/ui"
 )
 
@@ -45,7 +47,12 @@ func (u *uiFlags) server(cfg *agent.Config, runDir string) (*ui.Server, error) {
 		}
 	}
 	u.tls.Own = filepath.Join(cfg.DataDir, "ui.pem")
-	s := ui.New(ui.Config{Client: client.New(cfg.Socket), Hosts: u.hosts, TLS: u.tls, Log: cfg.Log})
+	socket, agentAPI := cfg.Socket, peer.UnixClient(cfg.Socket)
+	as := func(user, key, name, source string) *client.Client {
+		a := access.Actor{User: user, Key: key, Name: name, Source: source, Via: access.ViaPage}
+		return client.Through(socket, access.As(agentAPI, a))
+	}
+	s := ui.New(ui.Config{Client: as("", "", "token:ui", ""), As: as, Hosts: u.hosts, TLS: u.tls, Log: cfg.Log})
 	cfg.Page = agent.PageConfig{Serve: s.Serve, Socket: u.socket, Addr: u.addr}
 	switch u.socket {
 	case "none":

@@ -1,0 +1,24 @@
+// Processors and memory that tasks and nodes use.
+import { bytes, facts } from "./format";
+import { usePoll } from "./hooks";
+
+interface Load {
+  cpu?: number;
+  memory?: number;
+  limit?: number;
+}
+
+export interface Usage {
+  nodes: Record<string, Load>;
+  tasks: Record<string, Load>;
+  missing?: string[];
+}
+
+export const useUsage = (of: Partial<Record<"service" | "node", string>> = {}) =>
+  usePoll<Usage>(`/api/usage?${new URLSearchParams(of)}`).value;
+
+export const loadText = ({ cpu, memory, limit }: Load = {}) =>
+  facts(
+    cpu !== undefined && `CPU ${cpu.toFixed(cpu < 10 ? 1 : 0)}%`,
+    memory !== undefined && bytes(memory) + (limit ? ` of ${bytes(limit)}` : ""),
+  );
