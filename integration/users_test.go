@@ -76,6 +76,15 @@ func TestUsers(t *testing.T) {
 		}
 	}
 
+	// An admin has given services of the stack more than its users may.
+	const ofShop = "shoal svc create --label com.docker.stack.namespace=shop --stop-grace-period 1s --name shop_%s box:1%s"
+	admin.must(ofShop, "bound --network shop_default --mount type=bind,source=/etc,target=/host,readonly", "")
+	admin.must(ofShop, "host --network host --no-healthcheck", " busybox sleep 600")
+	team.refuses("has more rights than its user", "shoal exec shop_bound.1 busybox true")
+	team.refuses("network host", "shoal port-forward shop_host 8081:2377")
+	team.stream("Forwarding", "shoal port-forward shop_bound 8081:80")
+	team.must("curl -sS http://localhost:8081/")
+
 	viewer.must("shoal context docker prod")
 	for _, line := range []string{
 		"shoal svc inspect shop_web", "shoal inspect shop_web.1", "docker --context prod service inspect shop_web",

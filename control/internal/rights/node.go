@@ -2,10 +2,12 @@ package rights
 
 import (
 	"cmp"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
 
+	"connectrpc.com/connect"
 	"github.com/distribution/reference"
 
 	"github.com/shoalnet/shoal/api"
@@ -18,8 +20,11 @@ import (
 // CheckOnNode is Check for the first request of a call of the service Node.
 func (s *Scope) CheckOnNode(request any) (err error) {
 	switch r := request.(type) {
-	case *shoalv1.ExecRequest, *shoalv1.CopyRequest, *shoalv1.ForwardRequest, *shoalv1.ExportRequest:
+	case *shoalv1.ExecRequest, *shoalv1.CopyRequest, *shoalv1.ExportRequest:
 		return s.enter(access.TaskOf(r))
+	case *shoalv1.ForwardRequest:
+		t, err := s.taskByID(r.Task)
+		return cmp.Or(err, all(s.networksOf(t)))
 	case *shoalv1.LogsRequest, *shoalv1.KillRequest, *shoalv1.PauseRequest, *shoalv1.ChangesRequest:
 		_, err := s.taskByID(access.TaskOf(r))
 		return err
@@ -92,11 +97,19 @@ func (s *Scope) enter(id string) error {
 		return err
 	}
 	t.Spec.Pull = ""
-	errs := s.task(api.TaskSpec(t.Spec), t.ServiceName(), false)
+	err = all(append(s.task(api.TaskSpec(t.Spec), t.ServiceName(), false), s.networksOf(t)...))
+	if refusal, ok := errors.AsType[*connect.Error](err); ok {
+		return access.Refusal("task %s has more rights than its user: %s", t.Name, refusal.Message())
+	}
+	return err
+}
+
+// networksOf checks the networks of a task. With the network host, its loopback is the node's.
+func (s *Scope) networksOf(t spec.Task) (errs []error) {
 	for _, a := range t.Attachments {
 		errs = append(errs, s.attach(&shoalv1.NetworkAttachment{Network: a.Network}, "", spec.Service{}))
 	}
-	return all(errs)
+	return errs
 }
 
 // Images returns which names the user may give to images.
