@@ -43,6 +43,8 @@ type follower struct {
 	match     uint64 // last entry that it is known to have
 	caughtUp  bool   // it had the whole log at some moment of this term
 	sent, all int64  // bytes of the snapshot that it is receiving; 0: none
+
+	asked time.Time // when the latest request was sent that it has answered without a newer term
 }
 
 // followers keeps a follower for each node that this manager sends its log to.
@@ -102,6 +104,29 @@ func (fs *followers) confirmed(id string, term, match, last uint64) {
 	}
 }
 
+// accepted notes that a node knew no newer term when it answered a request that was sent at a time.
+func (fs *followers) accepted(id string, term uint64, sent time.Time) {
+	fs.change(id, term, func(f *follower) {
+		if sent.After(f.asked) {
+			f.asked = sent
+		}
+	})
+}
+
+// majoritySince reports whether most voters, with the leader, have answered a request that was sent since a time.
+func (fs *followers) majoritySince(servers []raft.Server, leader string, term uint64, since time.Time) bool {
+	voters, agree := 0, 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if voters++; string(s.ID) == leader || !fs.of(string(s.ID), term).asked.Before(since) {
+			agree++
+		}
+	}
+	return agree > voters/2
+}
+
 // text tells how far a follower is, for people; last is the leader's last entry.
 func (f follower) text(last uint64) string {
 	if f.all > 0 {
@@ -130,7 +155,11 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 		last = t.followers.last()
 		args.Entries = batch(args.Entries)
 	}
+	sent := time.Now()
 	err := t.answered(resp, t.NetworkTransport.AppendEntries(id, named(id, to), args, resp))
+	if err == nil && resp.Term <= args.Term {
+		t.followers.accepted(string(id), args.Term, sent)
+	}
 	if err == nil && resp.Success && !heartbeat {
 		t.followers.confirmed(string(id), args.Term, args.PrevLogEntry+uint64(len(args.Entries)), last)
 	}

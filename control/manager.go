@@ -538,9 +538,19 @@ func (m *Manager) verify() error {
 	if fresh && m.raft.State() == raft.Leader { // a leader that hands over is replaced without that time
 		return nil
 	}
-	at := time.Now()
-	if err := m.raft.VerifyLeader().Error(); err != nil {
-		return errNotLeader()
+	// Raft also counts answers to earlier requests, which a leader that was paused finds when it goes on.
+	at, term := time.Now(), m.raft.CurrentTerm()
+	for pause := time.Duration(0); ; pause = min(2*pause+time.Millisecond/2, m.cfg.Tuning.Heartbeat/10) {
+		time.Sleep(pause)
+		if m.raft.VerifyLeader().Error() != nil {
+			return errNotLeader()
+		}
+		if m.trans.followers.majoritySince(m.raft.GetConfiguration().Configuration().Servers, m.cfg.Node.ID, term, at) {
+			break
+		}
+		if time.Since(at) > proposeTimeout || m.raft.CurrentTerm() != term {
+			return errNotLeader()
+		}
 	}
 	m.mu.Lock()
 	m.verified = at
