@@ -123,7 +123,12 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case caller.Kind == peer.Stranger:
 		if !f.cfg.Peer.MayTry(caller.Addr) {
-			_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("too many wrong join tokens or invitations came from %s: wait a few seconds, then try again with the right one", caller.Addr)))
+			what := "join tokens"
+			if peer.Verb(r.URL.Path) == "AcceptInvitation" {
+				what = "invitations"
+			}
+			_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf(
+				"too many wrong %s came from %s: wait a few seconds, then try again with the right one", what, caller.Addr)))
 			return
 		}
 		if m == nil {
