@@ -148,7 +148,6 @@ func (c checker) run(ctx context.Context, procedure string, h http.Header, reque
 		describe(st, &a.entry, request)
 		if a.user, err = admit(st, a, procedure); err == nil && restricted(a.user, procedure) {
 			err = asRPCError(rights.Of(st, a.user).Check(request))
-			a.entry.Stack = cmp.Or(a.entry.Stack, stackOfNew(request))
 		}
 	})
 	if err == nil {
