@@ -405,7 +405,7 @@ func (m *Manager) readmit(id string) (Admission, error) {
 		}
 	}
 	// Confirmed by a majority, in which that one is not.
-	if err := m.raft.VerifyLeader().Error(); err != nil || m.raft.CurrentTerm() != term {
+	if !m.confirm(term) {
 		return Admission{}, errNotLeader()
 	}
 	return Admission{Term: term, Leader: string(m.address()), Index: m.raft.LastIndex()}, nil

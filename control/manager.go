@@ -538,24 +538,32 @@ func (m *Manager) verify() error {
 	if fresh && m.raft.State() == raft.Leader { // a leader that hands over is replaced without that time
 		return nil
 	}
-	// Raft also counts answers to earlier requests, which a leader that was paused finds when it goes on.
-	at, term := time.Now(), m.raft.CurrentTerm()
-	for pause := time.Duration(0); ; pause = min(2*pause+time.Millisecond/2, m.cfg.Tuning.Heartbeat/10) {
-		time.Sleep(pause)
-		if m.raft.VerifyLeader().Error() != nil {
-			return errNotLeader()
-		}
-		if m.trans.followers.majoritySince(m.raft.GetConfiguration().Configuration().Servers, m.cfg.Node.ID, term, at) {
-			break
-		}
-		if time.Since(at) > proposeTimeout || m.raft.CurrentTerm() != term {
-			return errNotLeader()
-		}
+	at := time.Now()
+	if !m.confirm(m.raft.CurrentTerm()) {
+		return errNotLeader()
 	}
 	m.mu.Lock()
 	m.verified = at
 	m.mu.Unlock()
 	return nil
+}
+
+// confirm asks the voters whether this manager still leads in a term. Raft alone also counts answers to earlier
+// requests, which a leader that was paused finds when it goes on.
+func (m *Manager) confirm(term uint64) bool {
+	at := time.Now()
+	for pause := time.Duration(0); ; pause = min(2*pause+time.Millisecond/2, m.cfg.Tuning.Heartbeat/10) {
+		time.Sleep(pause)
+		if m.raft.VerifyLeader().Error() != nil || m.raft.CurrentTerm() != term {
+			return false
+		}
+		if m.trans.followers.majoritySince(m.raft.GetConfiguration().Configuration().Servers, m.cfg.Node.ID, term, at) {
+			return true
+		}
+		if time.Since(at) > proposeTimeout {
+			return false
+		}
+	}
 }
 
 // rpcError gives a refusal its RPC code.
