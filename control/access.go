@@ -250,7 +250,8 @@ func (s *service) Authorize(
 	if _, forwards := request.(*shoalv1.ForwardRequest); err == nil && audited && !forwards {
 		a.entry.Result, resp.Entry = spec.AuditStarted, a.entry.ID
 	}
-	if a.user.ID != "" && (audited || a.entry.Result == spec.AuditRefused) {
+	_, reports := request.(*shoalv1.RecordEventRequest) // of another call, whose refusal is recorded
+	if a.user.ID != "" && (audited || a.entry.Result == spec.AuditRefused && !reports) {
 		err = cmp.Or(err, s.m.record(ctx, a.entry, request))
 	}
 	return connect.NewResponse(resp), err
