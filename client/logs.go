@@ -162,8 +162,8 @@ func (c *Client) fate(ctx context.Context, id string) (*shoalv1.Task, error) {
 // ServiceLogs passes the output of all of a service's tasks on. With Follow it takes
 // up the tasks that come, and ends when the service is removed, which it says.
 func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions, s LogSink) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	var mu sync.Mutex
 	sink := LogSink{
 		Line: func(t *shoalv1.Task, m *shoalv1.LogsResponse) { mu.Lock(); defer mu.Unlock(); s.Line(t, m) },
@@ -182,7 +182,7 @@ func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions,
 		switch {
 		case ctx.Err() != nil:
 			wg.Wait()
-			return ctx.Err()
+			return refusalOr(ctx)
 		case err != nil && connect.CodeOf(err) == connect.CodeNotFound:
 			if first {
 				return err
@@ -195,7 +195,7 @@ func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions,
 			case <-ctx.Done():
 			case <-time.After(grace + logComing):
 			}
-			cancel()
+			cancel(nil)
 			wg.Wait()
 			sink.Note(nil, fmt.Sprintf("service %s was removed: nothing follows", name))
 			return nil
@@ -234,6 +234,9 @@ func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions,
 				// output to show; the others have.
 				if code := connect.CodeOf(err); err == nil || ctx.Err() != nil || errors.Is(err, ErrOutputGone) || code == connect.CodeNotFound {
 					return
+				} else if o.Follow && code == connect.CodePermissionDenied { // as it will be for all tasks
+					cancel(err)
+					return
 				} else if o.Follow || away(err) {
 					sink.Note(t, "its output can't be read: "+Message(err))
 					return
@@ -252,9 +255,17 @@ func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions,
 		}
 		if !sleep.For(ctx, logPoll) {
 			wg.Wait()
-			return ctx.Err()
+			return refusalOr(ctx)
 		}
 	}
+}
+
+// refusalOr returns the refusal that has ended ctx, or else its error.
+func refusalOr(ctx context.Context) error {
+	if err := context.Cause(ctx); connect.CodeOf(err) == connect.CodePermissionDenied {
+		return err
+	}
+	return ctx.Err()
 }
 
 // FindAnywhere looks for a task on the nodes that answer: one that the managers have

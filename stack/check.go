@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -20,6 +21,9 @@ import (
 // change. An import skips such changes instead.
 func (p *Plan) check(ctx context.Context, now cluster) error {
 	refused, err := p.try(ctx, now)
+	if access.IsRefusal(err) {
+		return err
+	}
 	switch connect.CodeOf(err) {
 	case connect.CodeUnimplemented, connect.CodeFailedPrecondition, connect.CodePermissionDenied, connect.CodeResourceExhausted:
 		p.Warnings = append(p.Warnings, "the managers can't check the whole plan in advance, so they may still refuse a part of it: "+client.Message(err))
@@ -43,7 +47,7 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 			}
 		case ch.Kind == "service" && v != nil && v.file != nil:
 			errs = append(errs, v.file.located(err))
-		default:
+		case !slices.ContainsFunc(errs, func(said error) bool { return said.Error() == err.Error() }):
 			errs = append(errs, err)
 		}
 	}

@@ -31,18 +31,21 @@ func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say 
 	of := func(labels map[string]string) bool { return labels[LabelStack] == stack }
 	var errs []error
 	found := false
-	remove := func(kind, name string, call func() error) {
+	remove := func(kind, name string, call func() error) bool {
 		found = true
 		say("Removing " + kind + " " + name)
 		if err := call(); err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 			errs = append(errs, during(Change{Action: Remove, Kind: kind, Name: name}, err))
+			return false
 		}
+		return true
 	}
 	gone := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(now.services)) {
 		if s := now.services[name]; of(s.GetSpec().GetLabels()) {
-			gone[s.Id] = true
-			remove("service", name, func() error { return c.RemoveService(ctx, s.Id) })
+			if remove("service", name, func() error { return c.RemoveService(ctx, s.Id) }) {
+				gone[s.Id] = true
+			}
 		}
 	}
 	for _, kind := range []spec.BlobKind{spec.KindSecret, spec.KindConfig} {

@@ -19,6 +19,7 @@ import (
 const (
 	stdout = 1
 	stderr = 2
+	syserr = 3 // Docker's client ends with this text as its error
 )
 
 // frame is output as it is sent where there is no terminal: which stream, how much, what.
@@ -126,6 +127,20 @@ func (o *output) line(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 	}
 }
 
+// end tells the client why its logs end early, if they do. It returns err.
+func (o *output) end(err error) error {
+	if err == nil || o.r.Context().Err() != nil {
+		return err
+	}
+	text := []byte(client.Message(err) + "\n")
+	if !o.tty {
+		text = frame(syserr, text)
+	}
+	_, _ = o.w.Write(text) // the connection is cut next
+	_ = http.NewResponseController(o.w).Flush()
+	return err
+}
+
 func (o *output) sink() client.LogSink {
 	return client.LogSink{Line: o.line, Note: func(*shoalv1.Task, string) {}}
 }
@@ -143,7 +158,7 @@ func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	if err := o.begin(); err != nil {
 		return err
 	}
-	return s.c.ServiceLogs(r.Context(), v.Id, v.GetSpec().GetName(), o.opt, o.sink())
+	return o.end(s.c.ServiceLogs(r.Context(), v.Id, v.GetSpec().GetName(), o.opt, o.sink()))
 }
 
 func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
@@ -159,7 +174,7 @@ func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	if err := o.begin(); err != nil {
 		return err
 	}
-	return s.c.TaskLogs(r.Context(), t, o.opt, o.sink())
+	return o.end(s.c.TaskLogs(r.Context(), t, o.opt, o.sink()))
 }
 
 func (s *Server) containerLogs(w http.ResponseWriter, r *http.Request) error {
@@ -178,5 +193,5 @@ func (s *Server) containerLogs(w http.ResponseWriter, r *http.Request) error {
 	if err := o.begin(); err != nil {
 		return err
 	}
-	return s.c.TaskLogs(r.Context(), t.Task, o.opt, o.sink())
+	return o.end(s.c.TaskLogs(r.Context(), t.Task, o.opt, o.sink()))
 }

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -175,7 +176,17 @@ func CallOf(procedure string) Call {
 
 // Refusal returns the error for a call that a user may not make.
 func Refusal(format string, args ...any) error {
-	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf(format, args...))
+	err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf(format, args...))
+	err.Meta().Set(refusedHeader, "1")
+	return err
+}
+
+const refusedHeader = "Shoal-Refused"
+
+// IsRefusal reports whether an error comes from Refusal. Older managers use the same code for calls that they don't know.
+func IsRefusal(err error) bool {
+	wire, ok := errors.AsType[*connect.Error](err)
+	return ok && wire.Meta().Get(refusedHeader) != ""
 }
 
 // Admit returns an error unless the user's role may make a call. action names the call in that error.
