@@ -296,13 +296,19 @@ func (s *Server) networkPrune(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	out := network.PruneReport{NetworksDeleted: []string{}}
+	var refused error // the user's own networks are removed all the same
 	for _, n := range nets {
 		if builtIn(n) || used[n.GetId()] || !wanted(n.GetLabels(), time.UnixMilli(n.GetCreatedMs())) {
 			continue
 		}
-		if s.removeNetwork(r.Context(), n) == nil { // one that is used by now stays
+		if err := s.removeNetwork(r.Context(), n); err == nil { // one that is used by now stays
 			out.NetworksDeleted = append(out.NetworksDeleted, n.GetName())
+		} else if connect.CodeOf(err) == connect.CodePermissionDenied {
+			refused = err
 		}
+	}
+	if refused != nil {
+		return refused
 	}
 	s.recordPrune(r.Context(), "network", 0)
 	return ok(w, out)

@@ -136,6 +136,7 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	out := volume.PruneReport{VolumesDeleted: []string{}}
+	var refused error // the user's own volumes are removed all the same
 	for _, v := range list {
 		labels := volumeOf(r, v).Labels
 		_, marked := labels[anonymousLabel]
@@ -148,13 +149,18 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 		}
 		size := sizeOf(v.GetPath())
 		if _, err := s.c.Node.VolumeRemove(r.Context(), connect.NewRequest(&shoalv1.VolumeRemoveRequest{Name: v.Name})); err != nil {
-			if code, _ := statusOf(err); code != http.StatusBadRequest && code != http.StatusNotFound { // it is in use, or gone by now
+			if connect.CodeOf(err) == connect.CodePermissionDenied {
+				refused = err
+			} else if code, _ := statusOf(err); code != http.StatusBadRequest && code != http.StatusNotFound { // it is in use, or gone by now
 				return err
 			}
 			continue
 		}
 		out.VolumesDeleted = append(out.VolumesDeleted, v.Name)
 		out.SpaceReclaimed += uint64(max(size, 0))
+	}
+	if refused != nil {
+		return refused
 	}
 	s.recordPrune(r.Context(), "volume", out.SpaceReclaimed)
 	return ok(w, out)

@@ -38,6 +38,7 @@ func netPrune(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			var refused error // the user's own networks are removed all the same
 			for _, n := range nets {
 				if builtIn(n) || slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(k string) bool {
 					have, ok := n.Labels[k]
@@ -56,13 +57,16 @@ func netPrune(c *cli.Env) *cobra.Command {
 				switch connect.CodeOf(err) {
 				case connect.CodeFailedPrecondition, connect.CodeNotFound:
 					continue // someone else was quicker
+				case connect.CodePermissionDenied:
+					refused = err
+					continue
 				}
 				if err != nil {
 					return err
 				}
 				fmt.Fprintln(c.Out, n.Name)
 			}
-			return nil
+			return refused
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't prompt for confirmation")
 	cmd.Flags().StringArrayVar(&filters, "filter", nil, "only remove networks with a label, label=KEY[=VALUE] (repeatable)")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -170,16 +171,21 @@ func volumePrune(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			var refused error // the user's own volumes are removed all the same
 			for _, v := range resp.Volumes {
 				if len(v.InUse) > 0 || !v.Anonymous && !all || v.GetDriver() != "" {
 					continue
 				}
-				if _, err := c.Node().VolumeRemove(cmd.Context(), client.ForNode(&shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}, id)); err != nil {
+				req := client.ForNode(&shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}, id)
+				if _, err := c.Node().VolumeRemove(cmd.Context(), req); connect.CodeOf(err) == connect.CodePermissionDenied {
+					refused = err
+					continue
+				} else if err != nil {
 					return err
 				}
 				fmt.Fprintln(c.Out, v.Name)
 			}
-			return nil
+			return refused
 		}}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused volumes, not just anonymous ones")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
