@@ -127,7 +127,7 @@ func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[sho
 		}
 		e.Newest, e.Since = e.Newest+1, time.Now().UnixMilli()
 		if _, err := s.m.Propose(ctx, state.Command{SetEncryption: &state.SetEncryption{Was: was, Next: e}}); err != nil {
-			return nil, rpcError(err)
+			return nil, err
 		}
 	}
 	out := &shoalv1.RotateEncryptionResponse{Encryption: api.Encryption(e)}

@@ -3,6 +3,7 @@ package nodeapi
 import (
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httputil"
 	"sync"
@@ -43,7 +44,8 @@ func forwardTo(target string, to http.RoundTripper) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		proxy := &httputil.ReverseProxy{
 			Transport:     to,
-			FlushInterval: -1, // streams
+			FlushInterval: -1,                                        // streams
+			ErrorLog:      slog.NewLogLogger(slog.DiscardHandler, 0), // a client may leave at any time
 			Rewrite: func(p *httputil.ProxyRequest) {
 				p.Out.URL.Scheme, p.Out.URL.Host = "http", target
 				if access.Of(p.In.Header).User != "" {

@@ -25,7 +25,7 @@ func ownTask(ctx context.Context, c *cli.Env, ref, instead string) (*shoalv1.Tas
 	return t, nil
 }
 
-const startsService = "the service starts its replicas: use 'shoal svc update --force NAME' for new ones, 'shoal svc scale NAME=REPLICAS' for more"
+const startsService = "the service starts its replicas: use 'shoal svc update --force NAME' for new ones, 'shoal svc scale NAME=N' for more"
 
 func startCmd(c *cli.Env) *cobra.Command {
 	var attach, stdin bool
