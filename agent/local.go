@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/machine"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 )
@@ -23,7 +24,7 @@ type localAPI struct{ *Agent }
 func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
 	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
 	resp.ContainersOk, resp.Containers = images.Health(ctx, a.cfg.Images)
-	resp.Limits = cgroup.Supported().String()
+	resp.Limits, resp.Machine = cgroup.Supported().String(), machine.Describe()
 	if m := a.current(); m != nil {
 		resp.Cluster = m.self.Get().Cluster.ID
 		resp.Node = api.Node(m.node())

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"os"
 	"runtime"
 	"slices"
 	"strconv"
@@ -17,10 +16,10 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
-	"golang.org/x/sys/unix"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/machine"
 	"github.com/shoalnet/shoal/internal/registryauth"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
@@ -142,25 +141,8 @@ func (s *Server) ping(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-func kernelRelease() string {
-	var u unix.Utsname
-	_ = unix.Uname(&u)
-	return unix.ByteSliceToString(u.Release[:])
-}
-
-// osName is the distribution's name for people (os-release(5)).
-func osName() string {
-	b, _ := os.ReadFile("/etc/os-release")
-	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(strings.TrimSpace(line), "PRETTY_NAME="); ok {
-			return strings.Trim(v, `"'`)
-		}
-	}
-	return "Linux"
-}
-
 func (s *Server) versionInfo(w http.ResponseWriter, _ *http.Request) error {
-	v := system.VersionResponse{Platform: system.PlatformInfo{Name: "Shoal"}, Version: engineVersion, APIVersion: maxVersion, MinAPIVersion: minVersion, Os: "linux", Arch: runtime.GOARCH, GoVersion: runtime.Version(), KernelVersion: kernelRelease()}
+	v := system.VersionResponse{Platform: system.PlatformInfo{Name: "Shoal"}, Version: engineVersion, APIVersion: maxVersion, MinAPIVersion: minVersion, Os: "linux", Arch: runtime.GOARCH, GoVersion: runtime.Version(), KernelVersion: machine.Describe().Kernel}
 	v.Components = []system.ComponentVersion{{Name: "Engine", Version: engineVersion, Details: map[string]string{"ApiVersion": maxVersion, "MinAPIVersion": minVersion, "Os": "linux", "Arch": runtime.GOARCH,
 		"GoVersion": v.GoVersion, "KernelVersion": v.KernelVersion, "Experimental": "false", "GitCommit": "", "BuildTime": ""}},
 		{Name: "Shoal", Version: s.version}}
@@ -173,10 +155,9 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var si unix.Sysinfo_t
-	_ = unix.Sysinfo(&si)
-	out := system.Info{ID: m.Node.GetId(), Name: m.Node.GetName(), ServerVersion: engineVersion, DockerRootDir: m.DataDir, OSType: "linux", Architecture: docker.Arch(runtime.GOARCH), OperatingSystem: osName(), KernelVersion: kernelRelease(),
-		NCPU: runtime.NumCPU(), MemTotal: int64(si.Totalram) * int64(si.Unit), Driver: "overlayfs", DriverStatus: [][2]string{}, LoggingDriver: "json-file", CgroupDriver: "cgroupfs", CgroupVersion: "1", SystemTime: time.Now().Format(time.RFC3339Nano),
+	host := machine.Describe()
+	out := system.Info{ID: m.Node.GetId(), Name: m.Node.GetName(), ServerVersion: engineVersion, DockerRootDir: m.DataDir, OSType: "linux", Architecture: docker.Arch(runtime.GOARCH), OperatingSystem: host.System, KernelVersion: host.Kernel,
+		NCPU: runtime.NumCPU(), MemTotal: host.Memory, Driver: "overlayfs", DriverStatus: [][2]string{}, LoggingDriver: "json-file", CgroupDriver: "cgroupfs", CgroupVersion: "1", SystemTime: time.Now().Format(time.RFC3339Nano),
 		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true, IPv4Forwarding: true, Labels: []string{}, Warnings: m.Problems, DefaultRuntime: "runc",
 		Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}}, IndexServerAddress: "https://index.docker.io/v1/", SecurityOptions: []string{"name=seccomp,profile=builtin"},
 		Plugins: system.PluginsInfo{Volume: append([]string{"local"}, m.GetVolumePlugins()...),

@@ -20055,6 +20055,7 @@ type InfoResponse struct {
 	Encryption        string   `protobuf:"bytes,52,opt,name=encryption,proto3" json:"encryption,omitempty"`                                 // how encrypted networks work here, or why not
 	Solo              bool     `protobuf:"varint,53,opt,name=solo,proto3" json:"solo,omitempty"`                                            // it is in no cluster, and keeps containers of its own: see InitRequest
 	VolumePlugins     []string `protobuf:"bytes,54,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`      // see NodeInfo
+	Machine           *Machine `protobuf:"bytes,55,opt,name=machine,proto3" json:"machine,omitempty"`                                       // absent from older agents
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -20271,6 +20272,90 @@ func (x *InfoResponse) GetVolumePlugins() []string {
 	return nil
 }
 
+func (x *InfoResponse) GetMachine() *Machine {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
+}
+
+// Machine is what an agent runs on.
+type Machine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	System        string                 `protobuf:"bytes,1,opt,name=system,proto3" json:"system,omitempty"` // the distribution's name for people
+	Kernel        string                 `protobuf:"bytes,2,opt,name=kernel,proto3" json:"kernel,omitempty"` // its release
+	Arch          string                 `protobuf:"bytes,3,opt,name=arch,proto3" json:"arch,omitempty"`     // as Go names it
+	Cpus          int32                  `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory        int64                  `protobuf:"varint,5,opt,name=memory,proto3" json:"memory,omitempty"` // bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Machine) Reset() {
+	*x = Machine{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Machine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Machine) ProtoMessage() {}
+
+func (x *Machine) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Machine.ProtoReflect.Descriptor instead.
+func (*Machine) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+}
+
+func (x *Machine) GetSystem() string {
+	if x != nil {
+		return x.System
+	}
+	return ""
+}
+
+func (x *Machine) GetKernel() string {
+	if x != nil {
+		return x.Kernel
+	}
+	return ""
+}
+
+func (x *Machine) GetArch() string {
+	if x != nil {
+		return x.Arch
+	}
+	return ""
+}
+
+func (x *Machine) GetCpus() int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *Machine) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
 type InitRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	AdvertiseAddr   string                 `protobuf:"bytes,1,opt,name=advertise_addr,json=advertiseAddr,proto3" json:"advertise_addr,omitempty"`          // address or interface, optionally with :port
@@ -20292,7 +20377,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20304,7 +20389,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20317,7 +20402,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -20412,7 +20497,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20424,7 +20509,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20437,7 +20522,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -20504,7 +20589,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20516,7 +20601,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20529,7 +20614,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -20591,7 +20676,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20603,7 +20688,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20616,7 +20701,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -20642,7 +20727,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20654,7 +20739,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20667,7 +20752,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -20685,7 +20770,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20697,7 +20782,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20710,7 +20795,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 type DoctorRequest struct {
@@ -20721,7 +20806,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20733,7 +20818,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20746,7 +20831,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 type DoctorResponse struct {
@@ -20759,7 +20844,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20771,7 +20856,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20784,7 +20869,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -20812,7 +20897,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20824,7 +20909,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20872,7 +20957,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20884,7 +20969,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20931,7 +21016,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20943,7 +21028,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20985,7 +21070,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20997,7 +21082,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21052,7 +21137,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21064,7 +21149,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21111,7 +21196,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21123,7 +21208,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21163,7 +21248,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21175,7 +21260,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21221,7 +21306,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21233,7 +21318,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21314,7 +21399,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21326,7 +21411,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21391,7 +21476,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21403,7 +21488,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21467,7 +21552,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21479,7 +21564,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21538,7 +21623,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21550,7 +21635,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21630,7 +21715,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21642,7 +21727,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21705,7 +21790,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21717,7 +21802,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21773,7 +21858,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21785,7 +21870,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21856,7 +21941,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21868,7 +21953,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22024,7 +22109,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22036,7 +22121,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22093,7 +22178,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22105,7 +22190,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22167,7 +22252,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22179,7 +22264,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22229,7 +22314,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22241,7 +22326,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22315,7 +22400,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22327,7 +22412,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22458,7 +22543,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22470,7 +22555,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22514,7 +22599,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22526,7 +22611,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22594,7 +22679,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22606,7 +22691,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22648,7 +22733,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22660,7 +22745,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22673,7 +22758,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -22719,7 +22804,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22731,7 +22816,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22744,7 +22829,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -24582,7 +24667,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rUnlockRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\"\x10\n" +
 	"\x0eUnlockResponse\"\r\n" +
-	"\vInfoRequest\"\xbe\x06\n" +
+	"\vInfoRequest\"\xeb\x06\n" +
 	"\fInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12&\n" +
@@ -24614,7 +24699,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"encryption\x184 \x01(\tR\n" +
 	"encryption\x12\x12\n" +
 	"\x04solo\x185 \x01(\bR\x04solo\x12%\n" +
-	"\x0evolume_plugins\x186 \x03(\tR\rvolumePlugins\"\x80\x03\n" +
+	"\x0evolume_plugins\x186 \x03(\tR\rvolumePlugins\x12+\n" +
+	"\amachine\x187 \x01(\v2\x11.shoal.v1.MachineR\amachine\"y\n" +
+	"\aMachine\x12\x16\n" +
+	"\x06system\x18\x01 \x01(\tR\x06system\x12\x16\n" +
+	"\x06kernel\x18\x02 \x01(\tR\x06kernel\x12\x12\n" +
+	"\x04arch\x18\x03 \x01(\tR\x04arch\x12\x12\n" +
+	"\x04cpus\x18\x04 \x01(\x05R\x04cpus\x12\x16\n" +
+	"\x06memory\x18\x05 \x01(\x03R\x06memory\"\x80\x03\n" +
 	"\vInitRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12#\n" +
 	"\raddress_pools\x18\x02 \x03(\tR\faddressPools\x12\x1f\n" +
@@ -24840,7 +24932,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 368)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 369)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -25147,77 +25239,78 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*UnlockResponse)(nil),                    // 302: shoal.v1.UnlockResponse
 	(*InfoRequest)(nil),                       // 303: shoal.v1.InfoRequest
 	(*InfoResponse)(nil),                      // 304: shoal.v1.InfoResponse
-	(*InitRequest)(nil),                       // 305: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 306: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 307: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 308: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 309: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 310: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 311: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 312: shoal.v1.DoctorResponse
-	nil,                                       // 313: shoal.v1.Network.LabelsEntry
-	nil,                                       // 314: shoal.v1.Network.OptionsEntry
-	nil,                                       // 315: shoal.v1.Network.ReservedEntry
-	nil,                                       // 316: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 317: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 318: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 319: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 320: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 321: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 322: shoal.v1.ProxyCertificatesResponse.Host
-	(*ProxyChallengesResponse_Challenge)(nil), // 323: shoal.v1.ProxyChallengesResponse.Challenge
-	nil,                                 // 324: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 325: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 326: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 327: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 328: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 329: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),      // 330: shoal.v1.AddressStatus.Obstacle
-	nil,                                 // 331: shoal.v1.Event.AttributesEntry
-	nil,                                 // 332: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 333: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 334: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 335: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 336: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 337: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 338: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 339: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 340: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                 // 341: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),         // 342: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 343: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 344: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 345: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Image)(nil),   // 346: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 347: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 348: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 349: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 350: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 351: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 352: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 353: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),       // 354: shoal.v1.StatsResponse.Machine
-	(*KernelResponse_Backend)(nil),      // 355: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 356: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 357: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 358: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 359: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 360: shoal.v1.ChangesResponse.Change
-	nil,                                 // 361: shoal.v1.Image.LabelsEntry
-	nil,                                 // 362: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 363: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 364: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 365: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 366: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 367: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 368: shoal.v1.DoctorResponse.Object
+	(*Machine)(nil),                           // 305: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 306: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 307: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 308: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 309: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 310: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 311: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 312: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 313: shoal.v1.DoctorResponse
+	nil,                                       // 314: shoal.v1.Network.LabelsEntry
+	nil,                                       // 315: shoal.v1.Network.OptionsEntry
+	nil,                                       // 316: shoal.v1.Network.ReservedEntry
+	nil,                                       // 317: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 318: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 319: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 320: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 321: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 322: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 323: shoal.v1.ProxyCertificatesResponse.Host
+	(*ProxyChallengesResponse_Challenge)(nil), // 324: shoal.v1.ProxyChallengesResponse.Challenge
+	nil,                                 // 325: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 326: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 327: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 328: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 329: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 330: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),      // 331: shoal.v1.AddressStatus.Obstacle
+	nil,                                 // 332: shoal.v1.Event.AttributesEntry
+	nil,                                 // 333: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 334: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 335: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 336: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 337: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 338: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 339: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 340: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 341: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                 // 342: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),         // 343: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 344: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Drained)(nil), // 345: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 346: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Image)(nil),   // 347: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 348: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 349: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 350: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 351: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 352: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 353: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 354: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),       // 355: shoal.v1.StatsResponse.Machine
+	(*KernelResponse_Backend)(nil),      // 356: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 357: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 358: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 359: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 360: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 361: shoal.v1.ChangesResponse.Change
+	nil,                                 // 362: shoal.v1.Image.LabelsEntry
+	nil,                                 // 363: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 364: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 365: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 366: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 367: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 368: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 369: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	313, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	314, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	315, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	314, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	315, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	316, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
 	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	316, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	317, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -25225,12 +25318,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	317, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	318, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	318, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	319, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	320, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	321, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	319, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	320, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	321, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	322, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -25245,8 +25338,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	20,  // 29: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	19,  // 30: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	20,  // 31: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	322, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	323, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	323, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	324, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	17,  // 34: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	40,  // 35: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	40,  // 36: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -25264,8 +25357,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	46,  // 48: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	49,  // 49: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	45,  // 50: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	324, // 51: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	325, // 52: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	325, // 51: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	326, // 52: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 53: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	45,  // 54: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	52,  // 55: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
@@ -25295,14 +25388,14 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	50,  // 79: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 80: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	51,  // 81: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	326, // 82: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	327, // 83: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	328, // 84: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	327, // 82: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	328, // 83: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	329, // 84: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
 	1,   // 85: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 86: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	329, // 87: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	330, // 87: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
 	97,  // 88: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	330, // 89: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	331, // 89: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
 	96,  // 90: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
 	96,  // 91: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
 	96,  // 92: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
@@ -25315,7 +25408,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	44,  // 99: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
 	44,  // 100: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	50,  // 101: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	331, // 102: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	332, // 102: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	17,  // 103: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	44,  // 104: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
 	17,  // 105: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
@@ -25342,11 +25435,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	133, // 126: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	135, // 127: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	50,  // 128: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	332, // 129: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	333, // 129: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 130: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	50,  // 131: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	51,  // 132: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	333, // 133: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	334, // 133: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	51,  // 134: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	51,  // 135: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	52,  // 136: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -25358,11 +25451,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	154, // 142: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	157, // 143: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	51,  // 144: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	334, // 145: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	334, // 146: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	335, // 145: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	335, // 146: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 147: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 148: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	335, // 149: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	336, // 149: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 150: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	11,  // 151: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 152: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
@@ -25375,7 +25468,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	17,  // 159: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
 	41,  // 160: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
 	184, // 161: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	336, // 162: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	337, // 162: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
 	50,  // 163: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 164: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
 	44,  // 165: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
@@ -25383,340 +25476,341 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	52,  // 167: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	19,  // 168: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
 	189, // 169: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	337, // 170: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	338, // 170: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	96,  // 171: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
 	190, // 172: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	5,   // 173: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	338, // 174: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	342, // 175: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	339, // 176: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	339, // 174: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	343, // 175: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	340, // 176: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	2,   // 177: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	192, // 178: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	340, // 179: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	341, // 180: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	341, // 179: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	342, // 180: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
 	98,  // 181: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	343, // 182: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	344, // 182: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
 	198, // 183: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
 	199, // 184: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
 	200, // 185: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	344, // 186: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	345, // 186: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
 	199, // 187: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
 	198, // 188: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	345, // 189: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	346, // 189: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
 	199, // 190: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	346, // 191: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	347, // 192: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	348, // 193: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	347, // 191: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	348, // 192: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	349, // 193: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
 	213, // 194: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
 	217, // 195: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
 	45,  // 196: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	350, // 197: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	351, // 197: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
 	217, // 198: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
 	50,  // 199: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
 	223, // 200: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
 	1,   // 201: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
 	50,  // 202: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	351, // 203: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	352, // 203: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
 	116, // 204: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	352, // 205: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	353, // 206: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	354, // 207: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	356, // 208: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	357, // 209: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	358, // 210: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	359, // 211: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	353, // 205: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	354, // 206: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	355, // 207: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	357, // 208: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	358, // 209: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	359, // 210: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	360, // 211: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
 	240, // 212: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
 	12,  // 213: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	360, // 214: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	361, // 214: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
 	48,  // 215: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	361, // 216: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	362, // 216: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
 	263, // 217: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
 	268, // 218: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
 	268, // 219: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
 	263, // 220: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	362, // 221: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	363, // 222: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	363, // 221: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	364, // 222: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
 	287, // 223: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	364, // 224: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	365, // 225: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	365, // 224: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	366, // 225: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
 	287, // 226: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	366, // 227: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	367, // 227: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
 	51,  // 228: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	51,  // 229: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	51,  // 230: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	51,  // 231: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	367, // 232: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	368, // 233: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	48,  // 234: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	45,  // 235: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 236: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	349, // 237: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	355, // 238: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	240, // 239: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 240: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	90,  // 241: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	92,  // 242: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	94,  // 243: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	109, // 244: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	111, // 245: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	99,  // 246: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	101, // 247: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	103, // 248: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	105, // 249: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	107, // 250: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	117, // 251: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	119, // 252: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	121, // 253: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	123, // 254: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	125, // 255: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	127, // 256: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	129, // 257: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	131, // 258: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	133, // 259: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	135, // 260: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	172, // 261: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	174, // 262: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	176, // 263: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	178, // 264: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	180, // 265: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	182, // 266: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	201, // 267: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	203, // 268: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 269: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 270: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 271: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 272: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 273: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 274: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 275: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	185, // 276: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	146, // 277: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	148, // 278: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	150, // 279: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	115, // 280: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	113, // 281: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	54,  // 282: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	56,  // 283: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	160, // 284: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	162, // 285: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	164, // 286: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	168, // 287: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 288: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	166, // 289: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	261, // 290: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	62,  // 291: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	64,  // 292: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	66,  // 293: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	68,  // 294: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	70,  // 295: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	71,  // 296: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	73,  // 297: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	75,  // 298: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	81,  // 299: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	77,  // 300: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	83,  // 301: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	85,  // 302: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	88,  // 303: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	155, // 304: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	158, // 305: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	152, // 306: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	170, // 307: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	187, // 308: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	191, // 309: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	194, // 310: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	196, // 311: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	205, // 312: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	136, // 313: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	138, // 314: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	140, // 315: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	142, // 316: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	58,  // 317: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	264, // 318: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	266, // 319: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	269, // 320: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	271, // 321: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	273, // 322: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	274, // 323: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	276, // 324: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	278, // 325: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	280, // 326: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	282, // 327: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	284, // 328: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	285, // 329: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	226, // 330: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	228, // 331: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	288, // 332: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	290, // 333: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	292, // 334: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	294, // 335: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	296, // 336: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	298, // 337: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	234, // 338: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	235, // 339: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	241, // 340: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	243, // 341: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	238, // 342: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	259, // 343: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	245, // 344: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	247, // 345: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	249, // 346: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	251, // 347: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	253, // 348: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	255, // 349: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	257, // 350: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	219, // 351: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	221, // 352: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	115, // 353: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	224, // 354: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	230, // 355: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	232, // 356: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	214, // 357: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	215, // 358: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	211, // 359: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	207, // 360: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	209, // 361: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	311, // 362: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	303, // 363: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	305, // 364: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	307, // 365: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	309, // 366: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	311, // 367: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	301, // 368: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	300, // 369: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	91,  // 370: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	93,  // 371: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	95,  // 372: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	110, // 373: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	112, // 374: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	100, // 375: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	102, // 376: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	104, // 377: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	106, // 378: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	108, // 379: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	118, // 380: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	120, // 381: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	122, // 382: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	124, // 383: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	126, // 384: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	128, // 385: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	130, // 386: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	132, // 387: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	134, // 388: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	145, // 389: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	173, // 390: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	175, // 391: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	177, // 392: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	179, // 393: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	181, // 394: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	183, // 395: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	202, // 396: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	204, // 397: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 398: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 399: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 400: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 401: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 402: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 403: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 404: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	186, // 405: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	147, // 406: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	149, // 407: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	151, // 408: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	116, // 409: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	114, // 410: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	55,  // 411: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	57,  // 412: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	161, // 413: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	163, // 414: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	165, // 415: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	169, // 416: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 417: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	167, // 418: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	262, // 419: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	63,  // 420: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	65,  // 421: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	67,  // 422: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	69,  // 423: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	72,  // 424: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	72,  // 425: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	74,  // 426: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	76,  // 427: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	82,  // 428: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	78,  // 429: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	84,  // 430: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	86,  // 431: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	89,  // 432: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	156, // 433: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	159, // 434: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	153, // 435: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	171, // 436: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	188, // 437: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	193, // 438: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	195, // 439: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	197, // 440: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	206, // 441: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	137, // 442: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	139, // 443: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	141, // 444: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	143, // 445: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	59,  // 446: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	265, // 447: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	267, // 448: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	270, // 449: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	272, // 450: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	275, // 451: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	275, // 452: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	277, // 453: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	279, // 454: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	281, // 455: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	283, // 456: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	267, // 457: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	286, // 458: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	227, // 459: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	229, // 460: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	289, // 461: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	291, // 462: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	293, // 463: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	295, // 464: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	297, // 465: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	299, // 466: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	237, // 467: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	236, // 468: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	242, // 469: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	244, // 470: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	239, // 471: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	260, // 472: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	246, // 473: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	248, // 474: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	250, // 475: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	252, // 476: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	254, // 477: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	256, // 478: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	258, // 479: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	220, // 480: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	222, // 481: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	116, // 482: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	225, // 483: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	231, // 484: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	233, // 485: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	218, // 486: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	216, // 487: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	212, // 488: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	208, // 489: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	210, // 490: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	312, // 491: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	304, // 492: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	306, // 493: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	308, // 494: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	310, // 495: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	312, // 496: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	302, // 497: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	306, // 498: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	370, // [370:499] is the sub-list for method output_type
-	241, // [241:370] is the sub-list for method input_type
-	241, // [241:241] is the sub-list for extension type_name
-	241, // [241:241] is the sub-list for extension extendee
-	0,   // [0:241] is the sub-list for field type_name
+	305, // 229: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	51,  // 230: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	51,  // 231: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	51,  // 232: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	368, // 233: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	369, // 234: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	48,  // 235: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	45,  // 236: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 237: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	350, // 238: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	356, // 239: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	240, // 240: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 241: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	90,  // 242: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	92,  // 243: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	94,  // 244: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	109, // 245: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	111, // 246: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	99,  // 247: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	101, // 248: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	103, // 249: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	105, // 250: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	107, // 251: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	117, // 252: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	119, // 253: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	121, // 254: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	123, // 255: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	125, // 256: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	127, // 257: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	129, // 258: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	131, // 259: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	133, // 260: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	135, // 261: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	172, // 262: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	174, // 263: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	176, // 264: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	178, // 265: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	180, // 266: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	182, // 267: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	201, // 268: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	203, // 269: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 270: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 271: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 272: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 273: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 274: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 275: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 276: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	185, // 277: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	146, // 278: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	148, // 279: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	150, // 280: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	115, // 281: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	113, // 282: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	54,  // 283: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	56,  // 284: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	160, // 285: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	162, // 286: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	164, // 287: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	168, // 288: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 289: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	166, // 290: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	261, // 291: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	62,  // 292: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	64,  // 293: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	66,  // 294: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	68,  // 295: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	70,  // 296: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	71,  // 297: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	73,  // 298: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	75,  // 299: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	81,  // 300: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	77,  // 301: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	83,  // 302: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	85,  // 303: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	88,  // 304: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	155, // 305: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	158, // 306: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	152, // 307: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	170, // 308: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	187, // 309: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	191, // 310: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	194, // 311: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	196, // 312: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	205, // 313: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	136, // 314: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	138, // 315: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	140, // 316: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	142, // 317: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	58,  // 318: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	264, // 319: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	266, // 320: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	269, // 321: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	271, // 322: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	273, // 323: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	274, // 324: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	276, // 325: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	278, // 326: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	280, // 327: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	282, // 328: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	284, // 329: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	285, // 330: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	226, // 331: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	228, // 332: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	288, // 333: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	290, // 334: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	292, // 335: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	294, // 336: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	296, // 337: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	298, // 338: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	234, // 339: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	235, // 340: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	241, // 341: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	243, // 342: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	238, // 343: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	259, // 344: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	245, // 345: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	247, // 346: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	249, // 347: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	251, // 348: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	253, // 349: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	255, // 350: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	257, // 351: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	219, // 352: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	221, // 353: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	115, // 354: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	224, // 355: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	230, // 356: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	232, // 357: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	214, // 358: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	215, // 359: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	211, // 360: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	207, // 361: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	209, // 362: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	312, // 363: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	303, // 364: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	306, // 365: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	308, // 366: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	310, // 367: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	312, // 368: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	301, // 369: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	300, // 370: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	91,  // 371: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	93,  // 372: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	95,  // 373: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	110, // 374: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	112, // 375: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	100, // 376: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	102, // 377: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	104, // 378: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	106, // 379: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	108, // 380: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	118, // 381: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	120, // 382: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	122, // 383: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	124, // 384: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	126, // 385: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	128, // 386: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	130, // 387: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	132, // 388: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	134, // 389: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	145, // 390: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	173, // 391: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	175, // 392: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	177, // 393: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	179, // 394: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	181, // 395: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	183, // 396: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	202, // 397: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	204, // 398: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 399: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 400: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 401: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 402: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 403: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 404: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 405: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	186, // 406: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	147, // 407: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	149, // 408: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	151, // 409: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	116, // 410: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	114, // 411: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	55,  // 412: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	57,  // 413: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	161, // 414: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	163, // 415: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	165, // 416: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	169, // 417: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 418: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	167, // 419: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	262, // 420: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	63,  // 421: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	65,  // 422: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	67,  // 423: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	69,  // 424: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	72,  // 425: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	72,  // 426: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	74,  // 427: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	76,  // 428: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	82,  // 429: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	78,  // 430: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	84,  // 431: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	86,  // 432: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	89,  // 433: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	156, // 434: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	159, // 435: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	153, // 436: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	171, // 437: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	188, // 438: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	193, // 439: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	195, // 440: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	197, // 441: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	206, // 442: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	137, // 443: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	139, // 444: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	141, // 445: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	143, // 446: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	59,  // 447: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	265, // 448: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	267, // 449: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	270, // 450: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	272, // 451: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	275, // 452: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	275, // 453: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	277, // 454: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	279, // 455: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	281, // 456: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	283, // 457: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	267, // 458: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	286, // 459: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	227, // 460: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	229, // 461: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	289, // 462: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	291, // 463: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	293, // 464: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	295, // 465: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	297, // 466: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	299, // 467: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	237, // 468: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	236, // 469: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	242, // 470: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	244, // 471: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	239, // 472: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	260, // 473: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	246, // 474: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	248, // 475: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	250, // 476: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	252, // 477: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	254, // 478: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	256, // 479: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	258, // 480: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	220, // 481: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	222, // 482: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	116, // 483: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	225, // 484: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	231, // 485: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	233, // 486: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	218, // 487: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	216, // 488: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	212, // 489: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	208, // 490: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	210, // 491: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	313, // 492: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	304, // 493: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	307, // 494: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	309, // 495: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	311, // 496: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	313, // 497: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	302, // 498: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	307, // 499: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	371, // [371:500] is the sub-list for method output_type
+	242, // [242:371] is the sub-list for method input_type
+	242, // [242:242] is the sub-list for extension type_name
+	242, // [242:242] is the sub-list for extension extendee
+	0,   // [0:242] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -25773,14 +25867,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[351].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[352].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   368,
+			NumMessages:   369,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

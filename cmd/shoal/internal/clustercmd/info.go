@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/machine"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -135,8 +134,9 @@ func dockerInfo(ctx context.Context, c *cli.Env, m *shoalv1.InfoResponse, format
 	if strings.Contains(m.Limits, "v2") {
 		cgroups = "2"
 	}
-	out := docker.Object{"ID": m.Node.GetId(), "Name": m.Node.GetName(), "ServerVersion": m.Version, "DockerRootDir": m.DataDir, "OSType": "linux", "Architecture": docker.Arch(runtime.GOARCH),
-		"OperatingSystem": osName("/etc/os-release"), "KernelVersion": kernelRelease(), "NCPU": runtime.NumCPU(), "MemTotal": totalMemory(),
+	host := machineOf(m)
+	out := docker.Object{"ID": m.Node.GetId(), "Name": m.Node.GetName(), "ServerVersion": m.Version, "DockerRootDir": m.DataDir, "OSType": "linux", "Architecture": docker.Arch(host.Arch),
+		"OperatingSystem": host.System, "KernelVersion": host.Kernel, "NCPU": int(host.Cpus), "MemTotal": host.Memory,
 		"Driver": "overlayfs", "LoggingDriver": "json-file", "CgroupDriver": "cgroupfs", "CgroupVersion": cgroups, "Labels": []string{}, "Warnings": m.Problems,
 		"SystemTime": time.Now().Format(time.RFC3339Nano), "Swarm": swarm}
 	for k, v := range m.Node.GetEngineLabels() {
@@ -183,15 +183,12 @@ func dockerInfo(ctx context.Context, c *cli.Env, m *shoalv1.InfoResponse, format
 	return out, nil
 }
 
-// osName is the distribution's name for people (os-release(5)).
-func osName(file string) string {
-	b, _ := os.ReadFile(file)
-	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(strings.TrimSpace(line), "PRETTY_NAME="); ok {
-			return strings.Trim(v, `"'`)
-		}
+// machineOf returns the machine of an agent. An older one doesn't tell it, and runs on this machine.
+func machineOf(m *shoalv1.InfoResponse) *shoalv1.Machine {
+	if m.GetMachine() == nil {
+		return machine.Describe()
 	}
-	return "Linux"
+	return m.GetMachine()
 }
 
 // levelLine tells of the feature level: this build's, and the cluster's where that is

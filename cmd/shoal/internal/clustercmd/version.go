@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/machine"
 )
 
 // versionJSON is the JSON form of version.
@@ -34,7 +35,7 @@ func versionCmd(c *cli.Env) *cobra.Command {
 			if c.Output == "json" {
 				return c.JSON(v)
 			}
-			fmt.Fprintf(c.Out, "shoal %s (%s, linux/%s)\n", v.Version, v.Go, v.Arch)
+			fmt.Fprintf(c.Out, "shoal %s (%s, %s/%s)\n", v.Version, v.Go, runtime.GOOS, v.Arch)
 			return nil
 		}}
 	output.InspectFlags(c, cmd)
@@ -44,16 +45,16 @@ func versionCmd(c *cli.Env) *cobra.Command {
 // dockerVersion has the fields of docker version. Of the server only who names it is
 // told, as the client's version is there without an agent too.
 func dockerVersion(ctx context.Context, c *cli.Env, v versionJSON, format string) (docker.Object, error) {
-	of := func(version string) docker.Object {
-		return docker.Object{"Version": version, "APIVersion": "v1", "ApiVersion": "v1", "GoVersion": v.Go, "Os": "linux", "Arch": v.Arch, "KernelVersion": kernelRelease()}
+	of := func(version, system string, m *shoalv1.Machine) docker.Object {
+		return docker.Object{"Version": version, "APIVersion": "v1", "ApiVersion": "v1", "GoVersion": v.Go, "Os": system, "Arch": m.Arch, "KernelVersion": m.Kernel}
 	}
-	out := docker.Object{"Client": of(v.Version)}
+	out := docker.Object{"Client": of(v.Version, runtime.GOOS, machine.Describe())}
 	if strings.Contains(format, ".Server") {
 		resp, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
 		if err != nil {
 			return nil, err
 		}
-		out["Server"] = of(resp.Msg.Version)
+		out["Server"] = of(resp.Msg.Version, "linux", machineOf(resp.Msg))
 	}
 	return out, nil
 }
