@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 )
 
@@ -118,6 +119,9 @@ func remove(path string) error {
 
 // SyncDir makes what was made, renamed or removed in a directory last.
 func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" { // which can't sync a directory
+		return nil
+	}
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -59,7 +59,8 @@ func (r *reader) abs(dir, path string) string {
 	if home, ok := r.vars.shell["HOME"]; ok && strings.HasPrefix(path, "~") {
 		path = home + path[1:]
 	}
-	if filepath.IsAbs(path) || r.raw && hasVariable(path) {
+	// A path of a node is absolute on Windows, too.
+	if filepath.IsAbs(path) || strings.HasPrefix(path, "/") || r.raw && hasVariable(path) {
 		return path
 	}
 	return filepath.Join(dir, path)

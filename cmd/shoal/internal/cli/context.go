@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"os"
+	"runtime"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -42,6 +43,10 @@ func (c *Env) Context() string {
 // connect returns the client of the context. If that can't be used, each call says why.
 func (c *Env) connect() *client.Client {
 	name := c.Context()
+	if name == contexts.Default && c.Socket == DefaultSocket && runtime.GOOS != "linux" {
+		return client.Through(c.Socket, failing{errors.New("no context is chosen, and agents run only on Linux: " +
+			"add a context with 'shoal context add', or choose one with 'shoal context use'")})
+	}
 	if name == contexts.Default {
 		return client.New(c.Socket)
 	}

@@ -2,11 +2,12 @@
 package localfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
+	"path/filepath"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -47,10 +48,8 @@ func NotInPlaceOf(path string) error {
 }
 
 func dirOf(path string) string {
-	if i := strings.LastIndexByte(path, '/'); i >= 0 {
-		return path[:i+1]
-	}
-	return "."
+	dir, _ := filepath.Split(path)
+	return cmp.Or(dir, ".")
 }
 
 // Archive returns where a command writes an archive: standard output, or a file that appears with the given mode when

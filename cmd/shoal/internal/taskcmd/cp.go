@@ -133,7 +133,8 @@ func (k copying) out(ctx context.Context, c *cli.Env, ref, src, dst string) erro
 		_, err := io.Copy(c.Out, content)
 		return err
 	}
-	info := archive.CopyInfo{Path: found.GetPath(), Exists: true, IsDir: found.GetDir(), RebaseName: found.GetRebase()}
+	path := "/" + strings.TrimLeft(found.GetPath(), "/") // Windows would take //NAME for a server
+	info := archive.CopyInfo{Path: path, Exists: true, IsDir: found.GetDir(), RebaseName: found.GetRebase()}
 	dir, prepared, err := archive.PrepareArchiveCopy(content, info, at)
 	if err != nil {
 		return fmt.Errorf("%s: %w", dst, err)
@@ -169,7 +170,7 @@ func (k copying) in(ctx context.Context, c *cli.Env, src, ref, dst string) error
 		if content, err = archive.TarResource(info); err != nil {
 			return err
 		}
-		start.Source = &shoalv1.CopySource{Path: info.Path, Dir: info.IsDir, Rebase: info.RebaseName}
+		start.Source = &shoalv1.CopySource{Path: filepath.ToSlash(info.Path), Dir: info.IsDir, Rebase: info.RebaseName}
 	}
 	defer content.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
