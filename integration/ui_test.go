@@ -25,13 +25,44 @@ func TestPage(t *testing.T) {
 	if out := s.ok("node2", "curl -s --unix-socket %s/run/ui.sock http://localhost/api/live", manager.Dir); !strings.Contains(out, "sign in first") {
 		t.Errorf("the page's socket answers %q", out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	s.browse("lab.mjs", manager)
+}
+
+// TestPageForUsers uses the page in each role: see ui/web/test/users.mjs.
+func TestPageForUsers(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := own(t, "upage", lab.Options{Nodes: 2, Managers: 1, Containers: true, AgentArgs: []string{"--ui-addr", ":9948"}})
+	s.loadBox("node2")
+	file := s.tempFile("stack.yml", `services:
+  web:
+    image: box:1
+    command: [sh, -c, "echo started; exec /bin/whoami"]
+    environment: {PASSWORD: hunter2}
+    volumes: [data:/data]
+    deploy: {placement: {constraints: [node.role==worker]}}
+volumes:
+  data: {}
+`)
+	s.ok("node1", "shoal stack deploy -c %s shop", file)
+	s.ok("node1", "shoal stack deploy -c %s blog", file)
+	config := "SHOAL_CONFIG=" + t.TempDir()
+	for user, flags := range map[string]string{"team": "--role deploy --stack shop", "vera": "--role view"} {
+		s.ok("node1", "env %s shoal context add %s %s", config, user, s.ok("node1", "shoal user create -q %s %s", user, flags))
+	}
+	s.browse("users.mjs", s.Nodes()[0], config)
+}
+
+// browse runs a script of ui/web/test on node1, with the page that a manager serves.
+func (s site) browse(script string, manager lab.Node, env ...string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 6*time.Minute)
 	defer cancel()
+	env = append(env, "SHOAL_BIN="+bin, "SHOAL_LAB="+s.Name, fmt.Sprintf("SHOAL_PAGE=https://%s:9948", manager.Addr))
 	var out strings.Builder
-	code, err := s.Exec(ctx, "node1", uitest.Command(t, filepath.Join(repo, "ui", "web"), "lab.mjs",
-		"SHOAL_BIN="+bin, "SHOAL_LAB="+s.Lab.Name, fmt.Sprintf("SHOAL_PAGE=https://%s:9948", manager.Addr)), nil, &out, &out)
-	if t.Log(out.String()); code != 0 || err != nil {
-		t.Errorf("exit status %d: %v", code, err)
+	code, err := s.Exec(ctx, "node1", uitest.Command(s.T, filepath.Join(repo, "ui", "web"), script, env...), nil, &out, &out)
+	if s.Log(out.String()); code != 0 || err != nil {
+		s.Errorf("exit status %d: %v", code, err)
 	}
 }
 

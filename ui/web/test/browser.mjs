@@ -1,7 +1,10 @@
 // What the tests in Chromium share. Go tests start the clusters, and run these through package uitest.
 import axe from "axe-core";
 import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { createInterface } from "node:readline";
 import { after, afterEach } from "node:test";
+import { promisify } from "node:util";
 import { chromium } from "playwright-core";
 
 export const DESKTOP = { width: 1366, height: 768 };
@@ -36,6 +39,33 @@ export async function open(url) {
   );
   await page.goto(url);
   return page;
+}
+
+export const sh = async (line) => (await promisify(execFile)("sh", ["-c", line])).stdout.trim();
+
+const commands = [];
+after(() => commands.forEach((command) => command.kill()));
+
+/** Starts 'shoal ui', and opens its link in a new browser. */
+export async function openUI(...flags) {
+  const ui = spawn(`${process.env.SHOAL_BIN}/shoal`, [
+    "ui",
+    "--no-browser",
+    "--addr",
+    "127.0.0.1:0",
+    ...flags,
+  ]);
+  commands.push(ui);
+  for await (const line of createInterface(ui.stdout)) {
+    const link = /http\S+/.exec(line)?.[0];
+    if (link) return { page: await open(link), ui, link };
+  }
+  assert.fail("'shoal ui' printed no link");
+}
+
+export async function signIn(page, token) {
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
 }
 
 export const section = (page, name) => page.locator(`section[aria-label*="${name}"]`);

@@ -1,10 +1,7 @@
 // The page of a real cluster: three managers and two workers. This runs on node1, for TestPage
 // in integration/ui_test.go. Each test continues where the one before it ended.
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
-import { createInterface } from "node:readline";
-import { after, test } from "node:test";
-import { promisify } from "node:util";
+import { test } from "node:test";
 import {
   button,
   DESKTOP,
@@ -12,28 +9,24 @@ import {
   go,
   isAccessible,
   open,
+  openUI,
   picture,
   section,
   sees,
+  sh,
+  signIn,
   TELEPHONE,
 } from "./browser.mjs";
 
 const { SHOAL_BIN, SHOAL_LAB, SHOAL_PAGE } = process.env;
 
-const sh = async (line) => (await promisify(execFile)("sh", ["-c", line])).stdout.trim();
 const lab = (line) => sh(`shoal lab --name ${SHOAL_LAB} ${line}`);
 const create = (name, rest) =>
   sh(
     `shoal svc create -q --name ${name} --network app --env PATH=${SHOAL_BIN}:/usr/bin:/bin --update-monitor 1s --update-parallelism 0 ${rest}`,
   );
 
-const ui = spawn(`${SHOAL_BIN}/shoal`, ["ui", "--no-browser", "--addr", "127.0.0.1:0"]);
-after(() => ui.kill());
-let link;
-for await (const line of createInterface(ui.stdout)) {
-  if ((link = /http\S+/.exec(line)?.[0])) break;
-}
-const page = await open(link);
+const { page, ui, link } = await openUI();
 const dialog = page.locator("dialog");
 
 /** Asks for a change, and confirms it once the plan has a text. */
@@ -73,13 +66,9 @@ test("the link works once, and a read-only token offers no changes", async () =>
   await other.context().close();
 
   const reader = await open(SHOAL_PAGE); // the agent's, with TLS
-  const signIn = async (token) => {
-    await reader.getByLabel("Token").fill(token);
-    await reader.keyboard.press("Enter");
-  };
-  await signIn("SHOAL-UI-FULL-wrong");
+  await signIn(reader, "SHOAL-UI-FULL-wrong");
   await sees(reader, "this token is wrong");
-  await signIn(await sh("shoal token ui --read-only"));
+  await signIn(reader, await sh("shoal token ui --read-only"));
   await go(reader, "Overview", "web");
   await reader.reload();
   await sees(reader, /virtual IP 10\./);
