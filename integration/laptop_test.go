@@ -33,14 +33,20 @@ func (s site) laptop() laptop {
 		s.Fatal(err)
 	}
 	s.Cleanup(func() { _ = os.RemoveAll(home) })
-	// That user may be unable to enter the directory of the binary.
-	if out, err := exec.Command("install", "-m", "755", filepath.Join(bin, "shoal"), home).CombinedOutput(); err != nil {
-		s.Fatalf("install: %v: %s", err, out)
-	}
 	if err := os.Chown(home, nobody, nobody); err != nil {
 		s.Fatal(err)
 	}
-	return laptop{s, home}
+	l := laptop{s, home}
+	l.install(filepath.Join(bin, "shoal"), "shoal")
+	return l
+}
+
+// install copies a program into the home. The user may be unable to enter the program's own directory.
+func (l laptop) install(program, name string) {
+	l.Helper()
+	if out, err := exec.Command("install", "-m", "755", program, filepath.Join(l.home, name)).CombinedOutput(); err != nil {
+		l.Fatalf("install: %v: %s", err, out)
+	}
 }
 
 // invite creates a user, and returns a laptop with its context.
@@ -129,4 +135,11 @@ func (l laptop) stream(want, line string, args ...any) (ended <-chan string) {
 		rest <- fmt.Sprint(string(b), err)
 	}()
 	return rest
+}
+
+// shell runs a script, and returns all that it prints.
+func (l laptop) shell(script string) (string, error) {
+	l.Helper()
+	l.file("script.sh", script)
+	return l.try("bash -o pipefail script.sh")
 }

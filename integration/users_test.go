@@ -57,6 +57,7 @@ func TestUsers(t *testing.T) {
 	team.refuses("cap=SYS_ADMIN", "docker --context prod stack deploy -c root.yml shop")
 	for _, line := range []string{
 		"shoal stack deploy -c shop.yml blog", "shoal svc rm blog_web", "shoal svc logs blog_web", "shoal token show worker",
+		"shoal stack rm blog", "shoal svc logs -f blog_web", "docker --context prod service logs -f blog_web",
 		"shoal exec blog_web.1 busybox true", "shoal port-forward blog_web 8080:80", "shoal cp blog_web.1:/bin/sh stolen",
 		"shoal run --rm box:1", "shoal user create eve --role admin", "shoal snapshot save x", "shoal leave --force",
 		"shoal svc update --secret-add blog_key shop_web", "shoal net connect blog_default shop_web",
@@ -86,6 +87,11 @@ func TestUsers(t *testing.T) {
 	team.must("curl -sS http://localhost:8081/")
 
 	viewer.must("shoal context docker prod")
+	viewer.age("prod", 80*24*time.Hour)
+	viewer.must("shoal node ls")
+	if left := time.Until(viewer.certificate("prod").NotAfter); left < 89*24*time.Hour {
+		t.Errorf("a command left an old certificate, which ends in %s", left)
+	}
 	for _, line := range []string{
 		"shoal svc inspect shop_web", "shoal inspect shop_web.1", "docker --context prod service inspect shop_web",
 		"docker --context prod inspect shop_web.1",
@@ -146,11 +152,15 @@ func TestUsers(t *testing.T) {
 		"node1 user create shop-team ok deploy shop", "shop-team 172.30.0.254 service create shop_web ok",
 		"shop-team 172.30.0.254 service remove blog_web refused", "shop-team 172.30.0.254 exec shop_web.1.",
 		"shop-team 172.30.0.254 cp shop_web.1.", "shop-team 172.30.0.254 port-forward shop_web.1.",
+		"vera 172.30.0.254 login renew - ok",
 		"docker request GET /secrets refused", "ada 172.30.0.254 user remove shop-team ok", "node1 image load - ok",
 	} {
 		if !strings.Contains(audit, want) {
 			t.Errorf("the audit log lacks %q", want)
 		}
+	}
+	if strings.Contains(audit, " event ") {
+		t.Error("a refused exec has more entries than its own")
 	}
 	if t.Failed() || strings.Contains(audit, "hunter2") || strings.Contains(audit, "s3cr3t") {
 		t.Errorf("the audit log, which must have no values:\n%s", audit)
