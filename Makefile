@@ -6,7 +6,7 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 GO_SOURCES := $(shell find . -name '*.go' -not -path './bin/*') $(wildcard ui/dist/*) go.mod go.sum
 
 .PHONY: test-all test-lint test-compat test-unit-long test-vm-long
-.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
+.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -86,6 +86,9 @@ test-data: ## databases on volumes, updated, drained, moved and killed many time
 
 test-clients: ## the newest docker command, Traefik's provider, Prometheus and docker-py at docker.sock; answers compared with a swarm's
 	@scripts/test clients
+
+test-windows: ## the command for Windows, under Wine
+	@scripts/test windows
 
 test-kubernetes: ## deploy/kubernetes: its manifest, at a real API server
 	@scripts/test kubernetes

@@ -49,7 +49,7 @@ func TestClients(t *testing.T) {
 		t.Fatalf("addresses of web's replicas: %v", addrs)
 	}
 
-	t.Run("traefik", func(t *testing.T) {
+	routes := func(t *testing.T, socket string) {
 		var got struct {
 			HTTP struct {
 				Routers  map[string]struct{ Rule string }
@@ -74,9 +74,10 @@ func TestClients(t *testing.T) {
 		if got.HTTP.Routers["web"].Rule != "Host(`web.test`)" || !slices.Equal(urls, want) {
 			t.Errorf("Traefik would route to %v, want %v: %s", urls, want, out)
 		}
-	})
+	}
+	t.Run("traefik", func(t *testing.T) { routes(t, socket) })
 
-	t.Run("prometheus", func(t *testing.T) {
+	discovers := func(t *testing.T, socket string) {
 		for role, want := range map[string][]string{
 			"tasks":    {`"__meta_dockerswarm_service_name": "web"`, `"__meta_dockerswarm_task_state": "running"`, `"__meta_dockerswarm_node_hostname": "node2"`, addrs[0], addrs[1]},
 			"services": {`"__meta_dockerswarm_service_name": "web"`, `"__meta_dockerswarm_service_endpoint_port_publish_mode": "ingress"`},
@@ -94,6 +95,15 @@ func TestClients(t *testing.T) {
 				}
 			}
 		}
+	}
+	t.Run("prometheus", func(t *testing.T) { discovers(t, socket) })
+
+	t.Run("a worker's read-only socket", func(t *testing.T) {
+		s.ok("node1", "shoal svc create --name finder --api read-only --constraint node.role==worker web:1")
+		socket := fmt.Sprintf("unix:///proc/%d/root/var/run/docker.sock", s.running("finder")[0].Status.PID)
+		routes(t, socket)
+		discovers(t, socket)
+		s.ok("node1", "shoal svc rm finder")
 	})
 
 	t.Run("prometheus on a worker", func(t *testing.T) {

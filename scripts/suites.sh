@@ -83,6 +83,12 @@ suite_clients() {
     e2e clients -test.run '^Test(DockerCommand|Clients|Compose|Ansible|LikeSwarm|Nerdctl)$'
 }
 
+# The command for Windows, under Wine.
+suite_windows() {
+  scripts/setup windows && build_e2e && GOOS=windows GOARCH=amd64 plain go build -o "$work/shoal.exe" ./cmd/shoal || return
+  SHOAL_WINDOWS=$work/shoal.exe e2e windows -test.run '^TestWindows$'
+}
+
 # Records anew what a swarm of Debian's dockerd answers: see integration/testdata/swarm. It is no part of "all".
 suite_swarm() {
   scripts/setup clients swarm && build_docker || return

@@ -21,6 +21,8 @@ var allowedSkips = []allowedSkip{
 	{suites: "unit", message: "runs in make test-unit-long", reason: "slow: runs in make test-unit-long"},
 	{suites: "e2e", tests: "integration Test(Clients|Compose|Ansible|LikeSwarm|Nerdctl)$", message: "test-clients",
 		reason: "the clients take minutes to build: runs in make test-clients"},
+	{suites: "e2e", tests: "integration TestWindows$", message: "test-windows",
+		reason: "Wine is large: runs in make test-windows"},
 	{suites: "clients", tests: "integration TestCompose$", message: "conda-forge", optional: true,
 		reason: "Compose 2 comes from conda-forge, by micromamba, which this machine can't use"},
 	{suites: "e2e", tests: "integration Test(Defaults|FullConntrack)$", message: "test-kernels",
