@@ -92,6 +92,7 @@ test("a service shows earlier requests, backends, logs and events", async () => 
   for (const slot of [1, 2, 3, 4]) await sees(section(page, "Logs"), `web.${slot} serving`);
   await sees(section(page, "Who connects"), "shop");
   await sees(section(page, "events"), "running");
+  await sees(section(page, "Replicas"), /\d [kKM]i?B/);
   await picture(page, "service");
   await isAccessible(page);
   await fitsTelephone(page);
