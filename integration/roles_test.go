@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -31,7 +30,10 @@ configs:
 `
 
 // roleLine is a line of testdata/roles.txt.
-type roleLine struct{ role, command, prints string }
+type roleLine struct {
+	role, command, prints string
+	goesOn                bool
+}
 
 func roleLines(t *testing.T) (lines []roleLine) {
 	t.Helper()
@@ -41,8 +43,11 @@ func roleLines(t *testing.T) (lines []roleLine) {
 	}
 	for text := range strings.Lines(string(b)) {
 		if role, rest, ok := strings.Cut(strings.TrimSpace(text), " "); ok && role != "#" {
-			command, prints, _ := strings.Cut(rest, " => ")
-			lines = append(lines, roleLine{role, command, prints})
+			command, prints, goesOn := strings.Cut(rest, " ... ")
+			if !goesOn {
+				command, prints, _ = strings.Cut(rest, " => ")
+			}
+			lines = append(lines, roleLine{role, command, prints, goesOn})
 		}
 	}
 	return lines
@@ -103,11 +108,14 @@ func TestEveryCommandInEveryRole(t *testing.T) {
 		}
 		for _, x := range append(tries, try{admin, "admin", "blog", line.role != "nobody"}) {
 			command := strings.ReplaceAll(line.command, "@", x.stack)
+			if x.allowed && line.goesOn {
+				x.stream(line.prints, "%s", command)
+				continue
+			}
 			out, err := x.shell(command)
 			refused := err != nil && refusal.MatchString(out)
-			wentOn := strings.HasSuffix(fmt.Sprint(err), "status 124") || afterRefusal.MatchString(out) // 124 is timeout's
 			switch {
-			case !x.allowed && (!refused || wentOn):
+			case !x.allowed && (!refused || afterRefusal.MatchString(out)):
 				t.Errorf("%s: %s: %v: %s\nwant a refusal, and no more", x.who, command, err, out)
 			case x.allowed && (refused || err != nil && line.prints == "" || !strings.Contains(out, line.prints)):
 				t.Errorf("%s: %s: %v: %s\nwant it to be done", x.who, command, err, out)
@@ -120,6 +128,6 @@ func TestEveryCommandInEveryRole(t *testing.T) {
 
 var (
 	refusal      = regexp.MustCompile(`may not|an admin can grant`)
-	afterRefusal = regexp.MustCompile(`has not ended|Creating `)
+	afterRefusal = regexp.MustCompile(`has not ended|Creating |can't be read`)
 	blogValue    = regexp.MustCompile(`hunter2-blog|aHVudGVyMi1ibG9n`) // also in base64
 )
