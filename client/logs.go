@@ -236,7 +236,6 @@ func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions,
 					return
 				} else if o.Follow && code == connect.CodePermissionDenied { // as it will be for all tasks
 					cancel(err)
-					return
 				} else if o.Follow || away(err) {
 					sink.Note(t, "its output can't be read: "+Message(err))
 					return
