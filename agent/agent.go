@@ -78,7 +78,13 @@ func New(cfg Config) (*Agent, error) {
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	a.journal = &journal.Journal{}
 	a.cfg.gate = gate.New(gate.Config{
-		Socket: cfg.Socket, Self: a.identity, Docker: cfg.DockerFor, Log: a.log,
+		Socket: cfg.Socket, Docker: cfg.DockerFor, Log: a.log,
+		Self: func() *identity.Identity {
+			if m := a.current(); m != nil { // whose name may change
+				return new(m.self.Get())
+			}
+			return a.identity()
+		},
 		Manager: func() *control.Manager {
 			if m := a.current(); m != nil {
 				return m.manager.Current()
