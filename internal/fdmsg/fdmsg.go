@@ -56,10 +56,33 @@ func Receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	return files, err
 }
 
+// await waits for a message, and returns its size. An agent waits for each of its shims, and needs no buffer meanwhile.
+func await(c *net.UnixConn) (size int, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var failed error
+	err = raw.Read(func(fd uintptr) bool {
+		for failed = unix.EINTR; failed == unix.EINTR; {
+			size, _, failed = unix.Recvfrom(int(fd), nil, unix.MSG_PEEK|unix.MSG_TRUNC)
+		}
+		return failed != unix.EAGAIN
+	})
+	if err != nil {
+		return 0, err
+	}
+	return size, os.NewSyscallError("recvfrom", failed)
+}
+
 // ReceiveFDs is Receive for a process that only keeps the files. An os.File of a socket would have
 // Go's runtime wake up for each packet.
 func ReceiveFDs(c *net.UnixConn, v any) ([]int, error) {
-	buf := make([]byte, maxMessage)
+	size, err := await(c)
+	if err != nil {
+		return nil, err
+	}
+	buf := make([]byte, min(max(size, 1), maxMessage))
 	oob := make([]byte, unix.CmsgSpace(4*maxFiles))
 	n, oobn, _, _, err := c.ReadMsgUnix(buf, oob)
 	if err != nil {
