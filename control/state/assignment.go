@@ -126,6 +126,14 @@ func (s *State) addServices(a *Delta, has, had map[string]bool) {
 			services = w.services
 		}
 		same := a.Since > 0 && has[id] == had[id]
+		if stirs, ok := s.stirsSince(a.Since); same && ok && len(stirs) < len(services) {
+			for _, x := range stirs { // each new Version is among them
+				if v := x.service; services[v.ID] == v && v.Version > a.Since {
+					maybe[v.ID] = v
+				}
+			}
+			continue
+		}
 		for _, v := range services {
 			if !same || v.Version > a.Since {
 				maybe[v.ID] = v

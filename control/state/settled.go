@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -93,6 +94,12 @@ func (s *State) stirService(v *service) {
 	}
 	v.stirred = s.index
 	s.stirs = append(s.stirs, stir{s.index, v})
+}
+
+// stirsSince returns the stirs after an index, or false if the oldest of them are forgotten.
+func (s *State) stirsSince(index uint64) ([]stir, bool) {
+	i := sort.Search(len(s.stirs), func(i int) bool { return s.stirs[i].index > index })
+	return s.stirs[i:], index >= s.stirsFrom
 }
 
 // stir notes what a command may have a planner decide anew.
