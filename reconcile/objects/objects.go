@@ -37,17 +37,22 @@ type Keyed interface{ Key() any }
 
 // Set holds objects by key. The zero Set is empty and ready to use. Plain copies share their
 // objects; see Copy.
-type Set[O Keyed] struct{ by map[any]O }
+type Set[O Keyed] struct {
+	by   map[any]O
+	bulk *bulk[O] // see AddBulk
+}
 
 // Sized returns an empty Set with room for n objects.
-func Sized[O Keyed](n int) Set[O] { return Set[O]{make(map[any]O, n)} }
+func Sized[O Keyed](n int) Set[O] { return Set[O]{by: make(map[any]O, n)} }
 
 // Add adds an object. It replaces one with the same key.
 func (s *Set[O]) Add(o O) {
 	if s.by == nil {
 		s.by = map[any]O{}
 	}
-	s.by[o.Key()] = o
+	key := o.Key()
+	s.by[key] = o
+	s.bulk.remove(key)
 }
 
 // AddAll adds the objects of another Set.
@@ -55,24 +60,46 @@ func (s *Set[O]) AddAll(o Set[O]) {
 	if s.by == nil {
 		s.by = map[any]O{}
 	}
+	if s.bulk.len()+o.bulk.len() > 0 {
+		o.Each(s.Add)
+		return
+	}
 	maps.Copy(s.by, o.by)
 }
 
 // Remove removes an object.
-func (s *Set[O]) Remove(key any) { delete(s.by, key) }
+func (s *Set[O]) Remove(key any) {
+	delete(s.by, key)
+	s.bulk.remove(key)
+}
 
 // Get returns the object with a key, or the zero O if there is none.
-func (s Set[O]) Get(key any) O { return s.by[key] }
+func (s Set[O]) Get(key any) O {
+	o, ok := s.by[key]
+	if !ok {
+		o, _ = s.bulk.get(key)
+	}
+	return o
+}
 
 // Len is the number of objects.
-func (s Set[O]) Len() int { return len(s.by) }
+func (s Set[O]) Len() int { return len(s.by) + s.bulk.len() }
 
 // All yields the keys and objects in no particular order.
-func (s Set[O]) All() iter.Seq2[any, O] { return maps.All(s.by) }
+func (s Set[O]) All() iter.Seq2[any, O] {
+	return func(yield func(any, O) bool) {
+		for key, o := range s.by {
+			if !yield(key, o) {
+				return
+			}
+		}
+		s.bulk.all(yield)
+	}
+}
 
 // Each calls fn for each object, in no particular order.
 func (s Set[O]) Each(fn func(O)) {
-	for _, o := range s.by {
+	for _, o := range s.All() {
 		fn(o)
 	}
 }
@@ -80,19 +107,34 @@ func (s Set[O]) Each(fn func(O)) {
 // Copy returns a Set with the same objects that can be changed on its own.
 func (s Set[O]) Copy() Set[O] {
 	if s.by == nil {
-		return Sized[O](0)
+		return Set[O]{map[any]O{}, s.bulk.copy()}
 	}
-	return Set[O]{maps.Clone(s.by)}
+	return Set[O]{maps.Clone(s.by), s.bulk.copy()}
 }
 
 // Same reports whether two Sets share their objects.
-func (s Set[O]) Same(o Set[O]) bool {
-	return reflect.ValueOf(s.by).UnsafePointer() == reflect.ValueOf(o.by).UnsafePointer()
+func (s Set[O]) Same(o Set[O]) bool { return sameMap(s.by, o.by) && s.bulk == o.bulk }
+
+func sameMap[O any](a, b map[any]O) bool {
+	return reflect.ValueOf(a).UnsafePointer() == reflect.ValueOf(b).UnsafePointer()
 }
 
 // Alike reports whether two Sets have equal objects.
 func (s Set[O]) Alike(o Set[O]) bool {
-	return s.Same(o) || maps.EqualFunc(s.by, o.by, func(a, b O) bool { return any(a) == any(b) })
+	if s.Same(o) || s.Len() != o.Len() {
+		return s.Len() == o.Len()
+	}
+	for key, x := range s.by {
+		if any(x) != any(o.Get(key)) {
+			return false
+		}
+	}
+	for key := range s.BulkChanges(o) {
+		if any(s.Get(key)) != any(o.Get(key)) {
+			return false
+		}
+	}
+	return true
 }
 
 // Order returns the sort key of an object. Objects of a higher rank need those of a lower one;
@@ -101,10 +143,8 @@ type Order[O any] func(O) (rank int, place, text string)
 
 // Sorted returns the objects in an order.
 func (s Set[O]) Sorted(by Order[O]) []O {
-	out := make([]O, 0, len(s.by))
-	for _, o := range s.by {
-		out = append(out, o)
-	}
+	out := make([]O, 0, s.Len())
+	s.Each(func(o O) { out = append(out, o) })
 	by.Sort(out)
 	return out
 }
