@@ -191,56 +191,11 @@ func fill(f nftables.TableFamily, only string, tables map[string]*Table) error {
 	if err != nil {
 		return fmt.Errorf("list nftables chains: %w", err)
 	}
-	for _, m := range msgs {
-		c := &KernelChain{Hook: -1}
-		var t *Table
-		Each(m, func(typ uint16, v []byte) {
-			switch typ {
-			case unix.NFTA_CHAIN_TABLE:
-				t = tables[cstr(v)]
-			case unix.NFTA_CHAIN_NAME:
-				c.Name = cstr(v)
-			case unix.NFTA_CHAIN_TYPE:
-				c.Type = cstr(v)
-			case unix.NFTA_CHAIN_POLICY:
-				c.Policy = u32of(v)
-			case unix.NFTA_CHAIN_HOOK:
-				c.Hook = int(u32of(Attr(v, unix.NFTA_HOOK_HOOKNUM)))
-				c.Prio = int32(u32of(Attr(v, unix.NFTA_HOOK_PRIORITY)))
-				c.Devices = hookDevices(v)
-			}
-		})
-		if t != nil {
-			t.Chains[c.Name] = c
-		}
-	}
+	addChains(msgs, tables)
 	if msgs, err = dump(f, unix.NFT_MSG_GETRULE, of(unix.NFTA_RULE_TABLE)...); err != nil {
 		return fmt.Errorf("list nftables rules: %w", err)
 	}
-	for _, m := range msgs {
-		var r KernelRule
-		var t *Table
-		chain := ""
-		Each(m, func(typ uint16, v []byte) {
-			switch typ {
-			case unix.NFTA_RULE_TABLE:
-				t = tables[cstr(v)]
-			case unix.NFTA_RULE_CHAIN:
-				chain = cstr(v)
-			case unix.NFTA_RULE_HANDLE:
-				if len(v) == 8 {
-					r.Handle = binary.BigEndian.Uint64(v)
-				}
-			case unix.NFTA_RULE_USERDATA:
-				r.Comment, _ = userdata.GetString(v, userdata.TypeComment)
-			case unix.NFTA_RULE_EXPRESSIONS:
-				r.Exprs = v
-			}
-		})
-		if t != nil && t.Chains[chain] != nil {
-			t.Chains[chain].Rules = append(t.Chains[chain].Rules, r)
-		}
-	}
+	addRules(msgs, tables)
 	if msgs, err = dump(f, unix.NFT_MSG_GETSET, of(unix.NFTA_SET_TABLE)...); err != nil {
 		return fmt.Errorf("list nftables sets: %w", err)
 	}
@@ -272,6 +227,59 @@ func fill(f nftables.TableFamily, only string, tables map[string]*Table) error {
 		}
 	}
 	return nil
+}
+
+func addChains(msgs [][]byte, tables map[string]*Table) {
+	for _, m := range msgs {
+		c := &KernelChain{Hook: -1}
+		var t *Table
+		Each(m, func(typ uint16, v []byte) {
+			switch typ {
+			case unix.NFTA_CHAIN_TABLE:
+				t = tables[cstr(v)]
+			case unix.NFTA_CHAIN_NAME:
+				c.Name = cstr(v)
+			case unix.NFTA_CHAIN_TYPE:
+				c.Type = cstr(v)
+			case unix.NFTA_CHAIN_POLICY:
+				c.Policy = u32of(v)
+			case unix.NFTA_CHAIN_HOOK:
+				c.Hook = int(u32of(Attr(v, unix.NFTA_HOOK_HOOKNUM)))
+				c.Prio = int32(u32of(Attr(v, unix.NFTA_HOOK_PRIORITY)))
+				c.Devices = hookDevices(v)
+			}
+		})
+		if t != nil {
+			t.Chains[c.Name] = c
+		}
+	}
+}
+
+func addRules(msgs [][]byte, tables map[string]*Table) {
+	for _, m := range msgs {
+		var r KernelRule
+		var t *Table
+		chain := ""
+		Each(m, func(typ uint16, v []byte) {
+			switch typ {
+			case unix.NFTA_RULE_TABLE:
+				t = tables[cstr(v)]
+			case unix.NFTA_RULE_CHAIN:
+				chain = cstr(v)
+			case unix.NFTA_RULE_HANDLE:
+				if len(v) == 8 {
+					r.Handle = binary.BigEndian.Uint64(v)
+				}
+			case unix.NFTA_RULE_USERDATA:
+				r.Comment, _ = userdata.GetString(v, userdata.TypeComment)
+			case unix.NFTA_RULE_EXPRESSIONS:
+				r.Exprs = v
+			}
+		})
+		if t != nil && t.Chains[chain] != nil {
+			t.Chains[chain].Rules = append(t.Chains[chain].Rules, r)
+		}
+	}
 }
 
 // SetNames lists the sets that the rule looks up, in order.
@@ -313,7 +321,10 @@ func Elems(f nftables.TableFamily, table, set string) ([]Elem, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list nftables set %s: %w", set, err)
 	}
-	var out []Elem
+	return parseElems(msgs), nil
+}
+
+func parseElems(msgs [][]byte) (out []Elem) {
 	for _, m := range msgs {
 		Each(Attr(m, unix.NFTA_SET_ELEM_LIST_ELEMENTS), func(_ uint16, v []byte) {
 			var e Elem
@@ -339,24 +350,30 @@ func Elems(f nftables.TableFamily, table, set string) ([]Elem, error) {
 			out = append(out, e)
 		})
 	}
-	return out, nil
+	return out
 }
 
 // Has tells whether a set has an element with the key. It is false if the set or its
 // table is absent.
 func Has(f nftables.TableFamily, table, set string, key []byte) (bool, error) {
+	found, err := Find(f, table, set, key)
+	return len(found) > 0, err
+}
+
+// Find returns the element of a set that has a key. There is none if the set or its table is absent.
+func Find(f nftables.TableFamily, table, set string, key []byte) ([]Elem, error) {
 	list := vnl.NewRtAttr(unix.NLA_F_NESTED|unix.NFTA_SET_ELEM_LIST_ELEMENTS, nil)
 	elem := list.AddRtAttr(unix.NLA_F_NESTED|unix.NFTA_LIST_ELEM, nil)
 	elem.AddRtAttr(unix.NLA_F_NESTED|unix.NFTA_SET_ELEM_KEY, nil).AddRtAttr(unix.NFTA_DATA_VALUE, key)
 	msgs, err := Request(uint8(f), unix.NFNL_SUBSYS_NFTABLES, unix.NFT_MSG_GETSETELEM, unix.NLM_F_ACK,
 		str(unix.NFTA_SET_ELEM_LIST_TABLE, table), str(unix.NFTA_SET_ELEM_LIST_SET, set), list)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		return nil, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look up in nftables set %s: %w", set, err)
+		return nil, fmt.Errorf("look up in nftables set %s: %w", set, err)
 	}
-	return len(msgs) > 0, nil
+	return parseElems(msgs), nil
 }
 
 // Handles lists the handles of a chain's rules; none if it is absent.
@@ -449,4 +466,32 @@ func (r KernelRule) Expressions() []string {
 	var out []string
 	r.Each(func(name string, _ []byte) { out = append(out, name) })
 	return out
+}
+
+// ReadChain reads one chain with its rules; nil if it or its table is absent.
+func ReadChain(f nftables.TableFamily, table, name string) (*KernelChain, error) {
+	msgs, err := Request(uint8(f), unix.NFNL_SUBSYS_NFTABLES, unix.NFT_MSG_GETCHAIN, unix.NLM_F_ACK,
+		str(unix.NFTA_CHAIN_TABLE, table), str(unix.NFTA_CHAIN_NAME, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look up nftables chain %s: %w", name, err)
+	}
+	tables := map[string]*Table{table: newTable(f, table)}
+	addChains(msgs, tables)
+	if msgs, err = dump(f, unix.NFT_MSG_GETRULE, str(unix.NFTA_RULE_TABLE, table), str(unix.NFTA_RULE_CHAIN, name)); err != nil {
+		return nil, fmt.Errorf("list nftables rules of chain %s: %w", name, err)
+	}
+	addRules(msgs, tables)
+	return tables[table].Chains[name], nil
+}
+
+// HasTable reports whether a table exists.
+func HasTable(f nftables.TableFamily, name string) (bool, error) {
+	_, err := Request(uint8(f), unix.NFNL_SUBSYS_NFTABLES, unix.NFT_MSG_GETTABLE, unix.NLM_F_ACK, str(unix.NFTA_TABLE_NAME, name))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, fmt.Errorf("look up nftables table %s: %w", name, err)
+	}
+	return err == nil, nil
 }

@@ -263,6 +263,36 @@ func (r Ruleset) Write() error {
 	return nil
 }
 
+// WriteElems makes only the elements of the fixed sets as they should be. It doesn't read the table's chains, of which
+// there may be thousands.
+func (r Ruleset) WriteElems() error {
+	t := Begin(r.Family, r.Name)
+	for _, s := range r.Sets {
+		if !s.Fixed {
+			continue
+		}
+		have, err := Elems(r.Family, r.Name, s.Name)
+		if err != nil {
+			return err
+		}
+		lacking := map[[2]string]bool{}
+		for _, e := range s.Elems {
+			lacking[[2]string{string(e.Key), string(e.Val)}] = true
+		}
+		for _, e := range have {
+			if both := [2]string{string(e.Key), string(e.Val)}; lacking[both] {
+				delete(lacking, both)
+			} else {
+				t.DelElems(s.Name, Key(e.Key))
+			}
+		}
+		t.AddElems(s.Name, slices.DeleteFunc(slices.Clone(s.Elems), func(e nftables.SetElement) bool {
+			return !lacking[[2]string{string(e.Key), string(e.Val)}]
+		})...)
+	}
+	return t.Commit()
+}
+
 // over writes the rule set over the table that is there, if any.
 func (r Ruleset) over(have *Table) error {
 	if have == nil {
