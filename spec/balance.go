@@ -172,6 +172,10 @@ type NodeLabels map[string]map[string]string
 
 // LabelsFor returns the labels that balancing the services depends on.
 func LabelsFor(services []Service, nodes []Node) NodeLabels {
+	return NewCatalog(services).Labels(nodes)
+}
+
+func labelsFor(services []*Service, nodes []Node) NodeLabels {
 	var out NodeLabels
 	for i := range services {
 		for _, l := range services[i].Spec.Balance.Labels() {

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -51,19 +50,18 @@ func (v *View) Changes(was *View) Change {
 	if !v.sameAddresses(was) {
 		c |= ChangedPeers | ChangedServices
 	}
-	if !equal(v.Services, was.Services, func(a, b *Service) bool { return a.ID == b.ID && a.Version == b.Version }) {
+	for range v.AllServices().Revised(was.AllServices()) {
 		c |= ChangedServices
+		break
 	}
-	if !equal(v.Endpoints, was.Endpoints, func(a, b *Endpoint) bool {
-		if a.State != b.State {
-			c |= ChangedStates
-			if a.State == EndpointDraining || b.State == EndpointDraining {
-				c |= ChangedDrains
-			}
+	for a, b := range v.AllEndpoints().Since(was.AllEndpoints()) {
+		if a == nil || b == nil || !a.equalButState(b) {
+			c |= ChangedEndpoints | ChangedStates | ChangedDrains // the rest of them is not compared
+			break
 		}
-		return a.equalButState(b)
-	}) {
-		c |= ChangedEndpoints | ChangedStates | ChangedDrains // the rest of them was not compared
+		if c |= ChangedStates; a.State == EndpointDraining || b.State == EndpointDraining {
+			c |= ChangedDrains
+		}
 	}
 	if !equal(v.Away, was.Away, func(a, b *Endpoint) bool { return a.Equal(*b) }) {
 		c |= ChangedEndpoints
@@ -84,30 +82,34 @@ func (v *View) ChangedOn(was *View) map[string]bool {
 	networks, services := map[string]bool{}, map[string]bool{}
 	differing(v.Networks, was.Networks, func(a, b *Network) int { return strings.Compare(a.ID, b.ID) },
 		func(a, b *Network) bool { return a.Version == b.Version }, func(n *Network) { networks[n.ID] = true })
-	differing(v.Services, was.Services, func(a, b *Service) int { return strings.Compare(a.ID, b.ID) },
-		func(a, b *Service) bool { return a.Version == b.Version }, func(s *Service) {
-			services[s.ID] = true
-			for _, a := range s.Spec.Networks {
-				networks[a.Network] = true
-			}
-		})
+	all := v.AllServices()
+	for s := range all.Revisions(was.AllServices()) {
+		services[s.ID] = true
+		for _, a := range s.Spec.Networks {
+			networks[a.Network] = true
+		}
+	}
 	nodes := map[string]bool{}
 	differing(v.Peers, was.Peers, func(a, b *Peer) int { return strings.Compare(a.ID, b.ID) },
 		func(a, b *Peer) bool { return *a == *b }, func(p *Peer) { nodes[p.ID] = true })
-	for _, lists := range [][2][]Endpoint{{v.Endpoints, was.Endpoints}, {v.Away, was.Away}} {
-		differing(lists[0], lists[1], func(a, b *Endpoint) int {
-			return cmp.Or(strings.Compare(a.Task, b.Task), strings.Compare(a.Network, b.Network))
-		},
-			func(a, b *Endpoint) bool { return a.State == b.State && a.equalButState(b) }, func(e *Endpoint) { networks[e.Network] = true })
-		for i := range lists[0] { // one may be on a network that its service has left
-			if e := &lists[0][i]; services[e.Service] || nodes[e.Node] {
+	for _, r := range [][2]*Roster{{v.AllEndpoints(), was.AllEndpoints()}, {NewRoster(v.Away), NewRoster(was.Away)}} {
+		for e := range r[0].Differences(r[1]) {
+			networks[e.Network] = true
+		}
+		for id := range services { // one may be on a network that its service has left
+			for _, e := range r[0].Of(id) {
+				networks[e.Network] = true
+			}
+		}
+		for id := range nodes {
+			for _, e := range r[0].On(id) {
 				networks[e.Network] = true
 			}
 		}
 	}
-	for i := range v.Services { // clients of a published port enter by any node
-		if id := v.Services[i].Ingress; id != "" && len(nodes) > 0 {
-			networks[id] = true
+	for _, s := range all.With(Exposed) { // clients of a published port enter by any node
+		if s.Ingress != "" && len(nodes) > 0 {
+			networks[s.Ingress] = true
 		}
 	}
 	if nodes[v.Self] || !slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !v.sameAddresses(was) {

@@ -191,7 +191,7 @@ func (v *View) Policed(network string) bool {
 	if n, ok := v.Network(network); !ok || n.Policy == PolicyDeny {
 		return ok
 	}
-	return slices.ContainsFunc(v.Services, func(s Service) bool { return s.Spec.Ruled() && s.On(network) })
+	return slices.ContainsFunc(v.AllServices().With(Guarded), func(s *Service) bool { return s.On(network) })
 }
 
 // Ruled tells whether the service has rules for its connections.

@@ -610,7 +610,12 @@ func (s Service) AliasesOn(network string) []string {
 
 // On tells whether the service is attached to a network.
 func (s Service) On(network string) bool {
-	return slices.ContainsFunc(s.Spec.Networks, func(a NetworkAttachment) bool { return a.Network == network })
+	for i := range s.Spec.Networks { // with a closure, a caller's closure would allocate for each service
+		if s.Spec.Networks[i].Network == network {
+			return true
+		}
+	}
+	return false
 }
 
 // MaxLogLine is the size of the pieces that nodes keep of longer lines of output, bytes, as

@@ -182,9 +182,11 @@ type View struct {
 	// Networks are those this node takes part in, by ID: because a task here is
 	// on them, or because a published port leads there (Service.Ingress).
 	Networks  []Network
-	Services  []Service  // those on Networks, by ID
+	Services  []Service  // those on Networks, by ID; read them by [View.AllServices]
+	Catalog   *Catalog   // has them if Services is empty, as in an agent's Views
 	Addresses []Address  // all floating addresses, by ID
-	Endpoints []Endpoint // those on Networks, of peers that aren't dead, by Key
+	Endpoints []Endpoint // those on Networks, of peers that aren't dead, by Key; read them by [View.AllEndpoints]
+	Roster    *Roster    // has them if Endpoints is empty, as in an agent's Views
 	Away      []Endpoint // those of peers that are Away, in the order of Endpoints: they have routes, and nothing else
 	Sandboxes []Sandbox  // by Task
 	Labels    NodeLabels // of nodes, that Services are balanced by
@@ -208,8 +210,27 @@ func (v *View) Network(id string) (Network, bool) {
 	return v.Networks[i], true
 }
 
+// AllServices returns the services on the View's networks. It indexes the field Services anew in each call.
+func (v *View) AllServices() *Catalog {
+	if len(v.Services) > 0 {
+		return NewCatalog(v.Services)
+	}
+	return v.Catalog
+}
+
+// AllEndpoints returns the endpoints of nodes that aren't dead. It indexes the field Endpoints anew in each call.
+func (v *View) AllEndpoints() *Roster {
+	if len(v.Endpoints) > 0 {
+		return NewRoster(v.Endpoints)
+	}
+	return v.Roster
+}
+
 // Service returns a service by ID.
 func (v *View) Service(id string) (Service, bool) {
+	if s := v.Catalog.Get(id); s != nil && len(v.Services) == 0 {
+		return *s, true
+	}
 	i, ok := slices.BinarySearchFunc(v.Services, id, func(s Service, id string) int { return strings.Compare(s.ID, id) })
 	if !ok {
 		return Service{}, false
