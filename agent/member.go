@@ -155,7 +155,7 @@ func (m *member) start() error {
 		NodeID: id.NodeID, Name: id.Name, Number: id.Number, Role: id.Role, Cluster: id.Cluster.ID,
 		Addr: id.Addr, Bind: id.Listen(), Port: id.GossipPort, ControlPort: id.ControlPort, DataDir: m.cfg.DataDir,
 		Tuning: m.cfg.Gossip, Present: paths.Present, Keys: m.assigned.Get().GossipKeys(), Signer: m.creds.Signer(),
-		Log: m.log,
+		Roster: true, Log: m.log,
 	})
 	if err != nil {
 		return err

@@ -76,3 +76,11 @@ func (m sources) Gone(ctx context.Context, gone map[string][]netip.Addr) {
 
 // StandIn implements dataplane.StandIns.
 func (m sources) StandIn(e spec.Endpoint) []spec.Endpoint { return m.claims.StandIn(e) }
+
+// Unsettled implements dataplane.Verdicts.
+func (m sources) Unsettled() []spec.Endpoint { return m.claims.Unsettled() }
+
+// Dropped implements dataplane.Verdicts.
+func (m sources) Dropped(e spec.Endpoint) { m.claims.Dropped(e) }
+
+var _ dataplane.Verdicts = sources{}

@@ -24,6 +24,9 @@ type Assignment struct {
 	Proxy spec.Proxy `json:"proxy,omitzero"`
 	// Addresses are all floating addresses of the cluster, by ID.
 	Addresses []spec.Address `json:"addresses,omitempty"`
+	// Catalog has the services if Services is empty, as in an agent. Read them by [Assignment.AllServices].
+	Catalog *spec.Catalog `json:"-"`
+
 	// told identifies the last complete assignment, to which this one adds changes; nil: read
 	// from disk. Between two complete assignments, equal Versions mean equal content.
 	told *uint64
@@ -45,6 +48,17 @@ func (a *Assignment) Follows(before *Assignment) bool {
 // Known reports whether the managers have assigned anything. If not, the empty lists mean
 // "unknown".
 func (a *Assignment) Known() bool { return a != nil && a.Index > 0 }
+
+// AllServices returns the services. It indexes the field Services anew in each call.
+func (a *Assignment) AllServices() *spec.Catalog {
+	switch {
+	case a == nil:
+		return nil
+	case len(a.Services) > 0:
+		return spec.NewCatalog(a.Services)
+	}
+	return a.Catalog
+}
 
 // Network returns a network by ID.
 func (a *Assignment) Network(id string) (spec.Network, bool) {
@@ -75,9 +89,9 @@ func (a *Assignment) SameNodes(b *Assignment) bool {
 // Everywhere returns the IDs of the networks that all nodes have, because of a published port.
 func (a *Assignment) Everywhere() []string {
 	var out []string
-	for i := range a.Services {
-		if id := a.Services[i].Ingress; id != "" {
-			out = append(out, id)
+	for _, s := range a.AllServices().With(spec.Exposed) {
+		if s.Ingress != "" {
+			out = append(out, s.Ingress)
 		}
 	}
 	slices.Sort(out)
@@ -115,8 +129,7 @@ func (a *Assignment) hostPorts() map[string][]spec.Port {
 		return nil
 	}
 	services := map[string][]spec.Port{}
-	for i := range a.Services {
-		s := &a.Services[i]
+	for _, s := range a.AllServices().With(spec.Exposed) {
 		for _, p := range s.Ports {
 			if p.Mode == spec.PortHost {
 				services[s.ID] = append(services[s.ID], p)

@@ -34,11 +34,8 @@ func BenchmarkView(b *testing.B) {
 	if len(v.Endpoints) != len(large.Endpoints) || len(v.Services) != len(large.Services) {
 		b.Fatalf("%d endpoints, %d services", len(v.Endpoints), len(v.Services))
 	}
-	made := routesOf(v)
 	for name, fn := range map[string]func(){
 		"compose": func() { compose(in) },
-		"hold":    func() { hold(v, made) },
-		"routes":  func() { routesOf(v) },
 		"overlay": func() { overlay.Desired(v) },
 		"vip":     func() { vip.Desired(v) },
 		"ingress": func() { ingress.Desired(v) },

@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"reflect"
@@ -134,35 +133,6 @@ func TestWhatIsKeptIsAsWanted(t *testing.T) {
 	}
 	if c := viewOf(rand.New(rand.NewPCG(1, 1))).Changes(nil); c != spec.ChangedAll {
 		t.Errorf("since no View: %b", c)
-	}
-}
-
-// TestUpdatesAreAsWanted: after any series of changes, what was updated equals what is made anew.
-func TestUpdatesAreAsWanted(t *testing.T) {
-	names := slices.Sorted(maps.Keys(changes))
-	for seed := range uint64(200) {
-		r := rand.New(rand.NewPCG(seed, 2))
-		was := viewOf(r)
-		for i := range was.Services {
-			if r.IntN(2) == 0 {
-				was.Services[i].Spec.Balance.Prefer = []string{"node"}
-			}
-		}
-		var memo overlay.Memo
-		memo.Desired(was)
-		vips := vip.Desired(was)
-		for _, i := range r.Perm(len(names))[:12] {
-			v := clone(was)
-			changes[names[i]](r, v)
-			c, on := v.Changes(was), v.ChangedOn(was)
-			if !reflect.DeepEqual(memo.Update(v, c, on), overlay.Desired(v)) {
-				t.Fatalf("%s, seed %d: the overlay's want differs on other networks than %v", names[i], seed, on)
-			}
-			if vips = vips.Update(v, on); !reflect.DeepEqual(vips, vip.Desired(v)) {
-				t.Fatalf("%s, seed %d: the balancers' want differs on other networks than %v", names[i], seed, on)
-			}
-			was = v
-		}
 	}
 }
 

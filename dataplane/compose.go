@@ -28,19 +28,22 @@ type inputs struct {
 	// first: no View was complete yet, and meetWait isn't over
 	first bool
 	// refused reports endpoints to leave out; nil: none.
-	refused func(spec.Endpoint) bool
-	standIn StandIns // nil: none
-	// managers caches parts between Views; nil: no cache.
+	refused  func(spec.Endpoint) bool
+	standIn  StandIns // nil: none
+	verdicts Verdicts // nil: none
+	// managers and heard cache parts between Views; nil: no cache.
 	managers *managers
+	heard    *heard
 }
 
-// managers caches the parts of a View that depend on the assignment only. Services make up most
-// of a View, and are copied once per assignment instead of once per View.
+// managers caches the parts of a View that depend on the assignment only.
 type managers struct {
 	of       *Assignment
 	present  map[string]bool
 	networks []spec.Network
-	services []spec.Service
+	assigned *spec.Catalog
+	services *spec.Catalog  // those of assigned that are on the present networks
+	copies   []spec.Service // of services, if the assignment has a list instead of a Catalog
 	agents   []netip.AddrPort
 	labels   spec.NodeLabels
 	partners []*spec.Node
@@ -60,22 +63,22 @@ func (k *managers) take(in inputs, present map[string]bool) {
 			k.agents = append(k.agents, AgentPorts(n.ListenAddr, n.ControlPort, n.GossipPort)...)
 		}
 	}
+	was := *k
 	*k = managers{of: a, present: present, agents: slices.Clip(k.agents), partners: a.Partners(in.self)}
 	for _, n := range a.Networks {
 		if present[n.ID] && n.Wired() {
 			k.networks = append(k.networks, n)
 		}
 	}
-	k.services = make([]spec.Service, 0, len(a.Services))
-	for i := range a.Services {
-		if slices.ContainsFunc(a.Services[i].Spec.Networks, func(n spec.NetworkAttachment) bool { return present[n.Network] }) {
-			k.services = append(k.services, a.Services[i])
-		}
-	}
 	spec.SortNetworks(k.networks)
-	spec.SortServices(k.services)
-	k.labels = spec.LabelsFor(k.services, a.Nodes)
-	if len(k.partners) < len(a.Nodes) && slices.ContainsFunc(k.services, func(s spec.Service) bool { return s.Ingress != "" && len(s.Spec.Balance.Prefer) > 0 }) {
+	k.follow(was)
+	if len(a.Services) > 0 {
+		k.copies = k.services.Copies()
+	}
+	k.labels = k.services.Labels(a.Nodes)
+	if len(k.partners) < len(a.Nodes) && slices.ContainsFunc(k.services.With(spec.Weighted), func(s *spec.Service) bool {
+		return s.Ingress != "" && len(s.Spec.Balance.Prefer) > 0
+	}) {
 		rest := k.partners
 		for i := range a.Nodes {
 			if n := &a.Nodes[i]; len(rest) > 0 && rest[0] == n {
@@ -85,6 +88,25 @@ func (k *managers) take(in inputs, present map[string]bool) {
 			}
 		}
 	}
+}
+
+// follow selects the services on the present networks. While these networks stay the same, it looks only at the
+// services that have changed.
+func (k *managers) follow(was managers) {
+	if !maps.Equal(k.present, was.present) {
+		was = managers{}
+	}
+	k.assigned = k.of.AllServices()
+	var put []*spec.Service
+	var remove []string
+	for before, s := range k.assigned.Since(was.assigned) {
+		if s != nil && slices.ContainsFunc(s.Spec.Networks, func(n spec.NetworkAttachment) bool { return k.present[n.Network] }) {
+			put = append(put, s)
+		} else if before != nil {
+			remove = append(remove, before.ID)
+		}
+	}
+	k.services = was.services.Edit(put, remove)
 }
 
 // met reports whether gossip has heard from every ready node. The peer through which a
@@ -130,8 +152,7 @@ func compose(in inputs) *spec.View {
 				}
 			}
 		}
-		for i := range in.assigned.Services {
-			s := &in.assigned.Services[i]
+		for _, s := range in.assigned.AllServices().With(spec.Exposed) {
 			if slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) || s.Spec.Egress != "" ||
 				len(s.Spec.Routes) > 0 {
 				// A bridge network exists on one node only.
@@ -142,31 +163,12 @@ func compose(in inputs) *spec.View {
 			}
 		}
 		k.take(in, present)
-		v.Networks, v.Services, v.Agents, v.Labels = k.networks, k.services, append(k.agents, in.own...), k.labels
-		v.Entries = k.entries
+		v.Networks, v.Agents, v.Labels = k.networks, append(k.agents, in.own...), k.labels
+		v.Services, v.Catalog, v.Entries = k.copies, k.services, k.entries
 	}
 	if in.gossip != nil {
 		v.Peers = peers(in, k.partners)
-		// Count first, to allocate once: there may be 100,000 endpoints.
-		n := 0
-		for i := range in.gossip.Endpoints {
-			if present[in.gossip.Endpoints[i].Network] {
-				n++
-			}
-		}
-		v.Endpoints = slices.Grow(v.Endpoints, n)
-		for _, e := range in.gossip.Endpoints {
-			if present[e.Network] && (in.refused == nil || !in.refused(e)) {
-				v.Endpoints = append(v.Endpoints, e)
-			} else if present[e.Network] && in.standIn != nil {
-				v.Endpoints = append(v.Endpoints, in.standIn.StandIn(e)...)
-			}
-		}
-		for _, e := range in.gossip.Away {
-			if present[e.Network] && (in.refused == nil || !in.refused(e)) {
-				v.Away = append(v.Away, e)
-			}
-		}
+		cmp.Or(in.heard, &heard{}).take(v, in, present)
 	}
 	// A task's namespace gets its interfaces only when all its networks are known.
 	hostPorts := in.assigned.hostPorts()

@@ -195,25 +195,25 @@ func TestHold(t *testing.T) {
 	want(1, &spec.View{})
 	want(2, first)
 	p.held = true
-	if p.routesMade(1) || p.routed != nil {
+	if p.routesMade(1) || p.routed {
 		t.Error("a View that is not complete releases")
 	}
-	if !p.routesMade(2) || !p.routed[routeOf(first.Endpoints[0])] {
+	if !p.routesMade(2) || !p.routed {
 		t.Error("the first complete View does not release")
 	}
-	if v, n := hold(first, p.routed); n != 0 || v != first {
+	if v, n := hold(first, p.unrouted); n != 0 || v != first {
 		t.Errorf("held %d of what is routed", n)
 	}
 	// a moves to another node, b is new: both wait; d stays as it is.
 	second := &spec.View{Complete: true, Networks: nets, Endpoints: []spec.Endpoint{e("a", "2", spec.EndpointActive), e("b", "2", spec.EndpointActive), e("d", "1", spec.EndpointDraining)}}
-	v, n := hold(second, p.routed)
+	want(3, second)
+	v, n := hold(second, p.unrouted)
 	if n != 2 || v.Endpoints[0].State != spec.EndpointStarting || v.Endpoints[1].State != spec.EndpointStarting || v.Endpoints[2].State != spec.EndpointDraining {
 		t.Errorf("held %d: %+v", n, v.Endpoints)
 	}
 	if second.Endpoints[0].State != spec.EndpointActive {
 		t.Error("hold changed the View it was given")
 	}
-	want(3, second)
 	p.held = true
 	if p.routesMade(2) {
 		t.Error("an older pass releases")
@@ -221,7 +221,7 @@ func TestHold(t *testing.T) {
 	if !p.routesMade(3) {
 		t.Error("its pass does not release")
 	}
-	if _, n := hold(second, p.routed); n != 0 {
+	if _, n := hold(second, p.unrouted); n != 0 {
 		t.Errorf("%d are held after their pass", n)
 	}
 	// It goes and comes back before the overlay has seen either: whether its
@@ -232,12 +232,12 @@ func TestHold(t *testing.T) {
 		p.held = true
 		p.routesMade(gen)
 		// The network goes and comes back as well.
-		if v, n := hold(second, p.routed); n != 3 || len(v.Networks) != 0 || len(second.Networks) != 1 {
+		if v, n := hold(second, p.unrouted); n != 3 || len(v.Networks) != 0 || len(second.Networks) != 1 {
 			t.Errorf("after pass %d: %d held, want 3; networks %v", gen, n, v.Networks)
 		}
 	}
 	p.routesMade(5)
-	if _, n := hold(second, p.routed); n != 0 {
+	if _, n := hold(second, p.unrouted); n != 0 {
 		t.Errorf("%d are held after the last pass", n)
 	}
 	if p.routesMade(5) {

@@ -135,6 +135,8 @@ type Dataplane struct {
 type made struct {
 	of          *Assignment
 	managers    managers
+	heard       heard
+	sockets     map[string]socketServers // by network
 	egresses    egresses
 	view, shown *spec.View // nil: none yet
 }
@@ -146,15 +148,12 @@ func New(cfg Config) *Dataplane {
 		return reconcile.Options{Period: cfg.Poll, Log: cfg.Log, OnPass: func(p reconcile.Pass) { d.passed(i, p) }}
 	}
 	var memo overlay.Memo
+	var vips vip.Memo
 	d.Overlay = newLoop(part[overlay.State]{"overlay", memo.Desired, overlay.Reads, d.readsWires}, overlay.NewTarget(cfg.Overlay), options(0))
-	d.VIP = newLoop(part[vip.State]{"vip", vip.Desired, vip.Reads, d.readsVIPs}, vip.Target{Dataplane: cfg.VIP}, options(1))
+	d.VIP = newLoop(part[vip.State]{"vip", vips.Desired, vip.Reads, d.readsVIPs}, vip.Target{Dataplane: cfg.VIP}, options(1))
 	d.Ingress = newLoop(part[ingress.State]{"ingress", ingress.Desired, 0, d.readsPorts}, ingress.Target{Dataplane: cfg.Ingress}, options(2))
-	d.Overlay.update = func(_ overlay.State, v *spec.View, c spec.Change, on map[string]bool) overlay.State {
-		return memo.Update(v, c, on)
-	}
-	d.VIP.update = func(was vip.State, v *spec.View, _ spec.Change, on map[string]bool) vip.State {
-		return was.Update(v, on)
-	}
+	d.Overlay.update, d.VIP.update = memo.Update, vips.Update
+	d.Ingress.differs = ingress.Differs
 	d.planes = []Plane{d.Overlay, d.VIP}
 	if cfg.Ingress != nil {
 		d.planes = append(d.planes, d.Ingress)
@@ -168,7 +167,9 @@ func New(cfg Config) *Dataplane {
 			fastpath.SocketTarget{SocketDataplane: cfg.Sockets}, options(len(d.planes)))
 		d.planes = append(d.planes, d.Sockets)
 	}
-	d.Policy = newLoop(part[policy.State]{"policy", policy.Desired, policy.Reads, d.readsPolicy}, policy.Target{Dataplane: cfg.Policy}, options(len(d.planes)))
+	var rules policy.Memo
+	d.Policy = newLoop(part[policy.State]{"policy", rules.Desired, policy.Reads, d.readsPolicy}, policy.Target{Dataplane: cfg.Policy}, options(len(d.planes)))
+	d.Policy.update = rules.Update
 	if cfg.Policy != nil {
 		d.planes = append(d.planes, d.Policy)
 	}
@@ -289,10 +290,13 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 	wakes, src := d.wakes.Load(), d.cfg.Sources
 	here, assigned, snap := src.Here(), src.Assigned(), d.gossip.Snapshot()
 	d.made.egresses = d.made.egresses.update(assigned, here.Sandboxes)
+	standIns, _ := src.(StandIns)
+	verdicts, _ := src.(Verdicts)
 	v := compose(inputs{
 		egresses: d.made.egresses,
 		self:     d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
-		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(), standIn: standIns(src), managers: &d.made.managers,
+		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(),
+		standIn: standIns, verdicts: verdicts, managers: &d.made.managers, heard: &d.made.heard,
 	})
 	if v.Complete {
 		d.waited.Store(true) // don't wait for nodes that join later
@@ -319,9 +323,9 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		gens := generations{setWires()}
 		p.routesWanted(gens[0], v, changed)
 		shown := v
-		if p.held = p.routed == nil; !p.held {
+		if p.held = !p.routed; !p.held {
 			var n int
-			shown, n = hold(v, p.routed)
+			shown, n = hold(v, p.unrouted)
 			p.held = n > 0
 		}
 		d.view.Store(shown)
@@ -330,7 +334,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		if v.Complete || d.namesDue.Load() {
 			src.Names(shown, nodes)
 		}
-		if p.routed == nil {
+		if !p.routed {
 			return
 		}
 		changed := changed
@@ -376,20 +380,16 @@ func vipsGone(was, is *spec.View) map[string][]netip.Addr {
 	if was == nil || !is.Complete {
 		return nil
 	}
-	// This runs for each View, and few remove a virtual IP. So the other services are searched
-	// only for addresses that the service itself has lost.
-	has := func(s spec.Service, network string, a netip.Addr) bool {
-		return slices.ContainsFunc(s.VIPs, func(v spec.VIPs) bool { return v.Network == network && slices.Contains(v.Addrs, a) })
-	}
-	out := map[string][]netip.Addr{}
-	for _, s := range was.Services {
-		now, _ := is.Service(s.ID)
+	out, services := map[string][]netip.Addr{}, is.AllServices()
+	for s := range services.Since(was.AllServices()) {
+		if s == nil {
+			continue
+		}
 		for _, v := range s.VIPs {
 			for _, a := range v.Addrs {
-				if has(now, v.Network, a) || slices.ContainsFunc(is.Services, func(s spec.Service) bool { return has(s, v.Network, a) }) {
-					continue
+				if len(services.At(v.Network, a)) == 0 {
+					out[v.Network] = append(out[v.Network], a)
 				}
-				out[v.Network] = append(out[v.Network], a)
 			}
 		}
 	}

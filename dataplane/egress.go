@@ -17,11 +17,7 @@ func (e egresses) update(a *Assignment, sandboxes []spec.Sandbox) egresses {
 	if a == nil || len(a.Addresses) == 0 && len(e) == 0 {
 		return e
 	}
-	services := make(map[string]string, len(a.Services))
-	for i := range a.Services {
-		services[a.Services[i].ID] = a.Services[i].Spec.Egress
-	}
-	out := egresses{}
+	out, services := egresses{}, a.AllServices()
 	set := func(task, name string) {
 		if delete(out, task); name != "" {
 			out[task] = name
@@ -32,9 +28,9 @@ func (e egresses) update(a *Assignment, sandboxes []spec.Sandbox) egresses {
 	}
 	for i := range a.Tasks {
 		t := &a.Tasks[i]
-		name, known := services[t.Service]
-		if !known {
-			name = e[t.ID]
+		name := e[t.ID]
+		if s := services.Get(t.Service); s != nil {
+			name = s.Spec.Egress
 		}
 		set(t.ID, name)
 	}

@@ -36,9 +36,11 @@ type Loop[S any] struct {
 	part[S]
 	seen atomic.Pointer[S]
 	// update is desired for a View that differs on some networks only; nil: the package has none.
-	update func(was S, v *spec.View, changed spec.Change, networks map[string]bool) S
-	made   S
-	madeOf *spec.View
+	update func(v *spec.View, changed spec.Change, networks map[string]bool) S
+	// differs reports whether a View may ask for another state than the one before; nil: it may.
+	differs func(v, was *spec.View, changed spec.Change) bool
+	made    S
+	madeOf  *spec.View
 }
 
 // part describes a package as a Plane.
@@ -62,9 +64,13 @@ func (l *Loop[S]) want(v *spec.View, changed spec.Change) (set func() uint64) {
 	if l.reads != 0 && !changed.In(l.reads) {
 		return l.Keep
 	}
+	if l.differs != nil && l.madeOf != nil && !l.differs(v, l.madeOf, changed) {
+		l.madeOf = v
+		return l.Keep
+	}
 	var s S
 	if l.update != nil && l.madeOf != nil && !changed.In(spec.ChangedSelf) {
-		s = l.update(l.made, v, changed, v.ChangedOn(l.madeOf))
+		s = l.update(v, changed, v.ChangedOn(l.madeOf))
 	} else {
 		s = l.desired(v)
 	}

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"github.com/shoalnet/shoal/spec"
@@ -19,14 +20,13 @@ type progress struct {
 	want, have generations
 	of         sourced      // of that View
 	pending    []appliedRev // Views not applied yet, oldest first
-	// views are the Views that the overlay hasn't applied yet, oldest first. routed are the
-	// endpoints that have routes and keep them: they are in the last applied View and in all
-	// later ones. It is nil before the first complete View. held: parts of a View wait for
-	// the overlay.
-	views  []pendingView
-	wanted routes // of the newest
-	routed routes
-	held   bool
+	// views are the Views that the overlay hasn't applied yet, oldest first. routed: it has applied a
+	// complete one. held: parts of a View wait for the overlay.
+	views    []pendingView
+	newest   *spec.View
+	unrouted unrouted
+	routed   bool
+	held     bool
 }
 
 // sourced is what a View was composed of.
@@ -40,7 +40,6 @@ type sourced struct {
 type pendingView struct {
 	gen      uint64 // in the overlay's loop
 	complete bool
-	routes   routes
 }
 
 // generations has a generation for each plane, in the order of the planes.
@@ -61,7 +60,7 @@ type appliedRev struct {
 }
 
 func newProgress(planes int) *progress {
-	return &progress{ch: make(chan struct{}), have: make(generations, planes)}
+	return &progress{ch: make(chan struct{}), have: make(generations, planes), newest: &spec.View{}, unrouted: unrouted{}}
 }
 
 // update calls fn with the lock held.
@@ -103,10 +102,9 @@ func (p *progress) ticket() (t uint64) {
 // may lose their routes from now on. p.mu must be held.
 func (p *progress) routesWanted(gen uint64, v *spec.View, changed spec.Change) {
 	if changed.In(spec.ChangedNetworks | spec.ChangedEndpoints) {
-		p.wanted = routesOf(v)
-		p.routed.and(p.wanted)
+		p.unrouted.follow(gen, v, p.newest)
 	}
-	p.views = append(p.views, pendingView{gen, v.Complete, p.wanted})
+	p.views, p.newest = append(p.views, pendingView{gen, v.Complete}), v
 }
 
 // routesMade records that the overlay has applied all Views up to a generation. It reports
@@ -120,11 +118,9 @@ func (p *progress) routesMade(gen uint64) (release bool) {
 		}
 		// Before the first complete View, the kernel state of an earlier agent is more
 		// accurate than the Views.
-		if last != nil && (last.complete || p.routed != nil) {
-			p.routed = last.routes
-			for _, v := range p.views {
-				p.routed.and(v.routes)
-			}
+		if last != nil && (last.complete || p.routed) {
+			p.routed = true
+			maps.DeleteFunc(p.unrouted, func(_ routeKey, since uint64) bool { return since <= last.gen })
 			release, p.held = p.held, false
 		}
 	})

@@ -20,7 +20,7 @@ func TestSocketServers(t *testing.T) {
 		all = append(all, vip.Server{Policy: p, Backends: []vip.Backend{{Addr: a, Weight: 3}}})
 	}
 	backends := []fastpath.Backend{{Addr: a, Weight: 3}}
-	if got, want := socketServers(all), []fastpath.Server{{Backends: backends}, {Random: true, Backends: backends}}; !reflect.DeepEqual(got, want) {
+	if got, want := (socketServers{}).update(all).are, []fastpath.Server{{Backends: backends}, {Random: true, Backends: backends}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }

@@ -8,7 +8,12 @@ type StandIns interface {
 	StandIn(refused spec.Endpoint) []spec.Endpoint
 }
 
-func standIns(src Sources) StandIns {
-	s, _ := src.(StandIns)
-	return s
+// standIn returns what a View has in place of a refused endpoint, or nil.
+func standIn(from StandIns, refused *spec.Endpoint) *spec.Endpoint {
+	if from != nil {
+		if found := from.StandIn(*refused); len(found) > 0 {
+			return &found[0]
+		}
+	}
+	return nil
 }

@@ -20,8 +20,8 @@ type Zone struct {
 	names *table[nameKey, []claim]
 	addrs *table[addrKey, claim]
 
-	services  []spec.Service  // of the View, by ID
-	endpoints []spec.Endpoint // of the View, in order of compareEndpoints
+	services  *spec.Catalog // of the View
+	endpoints *spec.Roster
 }
 
 type (
@@ -91,10 +91,9 @@ var emptyZone = &Zone{units: newTable[unitKey, *unit](), names: newTable[nameKey
 func NewZone(v *spec.View, o ZoneOptions) *Zone { return emptyZone.Update(v, o) }
 
 // Update returns the Zone of a later View; z stays as it is. What it costs
-// grows with what has changed between the two, apart from one comparison of
-// each endpoint.
+// grows with what has changed between the two.
 func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
-	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: z.nodeNames(o.Nodes, v.Peers), listed: o.Nodes, services: v.Services, endpoints: v.Endpoints}
+	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: z.nodeNames(o.Nodes, v.Peers), listed: o.Nodes, services: v.AllServices(), endpoints: v.AllEndpoints()}
 	for _, n := range v.Networks {
 		out.networks[n.ID] = &network{name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets}
 	}
@@ -106,11 +105,6 @@ func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 			out.suspect[p.ID] = true
 		}
 	}
-	if !sorted(out.endpoints, compareEndpoints) {
-		out.endpoints = slices.Clone(out.endpoints)
-		slices.SortFunc(out.endpoints, func(a, b spec.Endpoint) int { return compareEndpoints(&a, &b) })
-	}
-
 	changes := map[unitKey]*unitChange{}
 	touch := func(k unitKey) *unitChange {
 		c := changes[k]
@@ -120,7 +114,10 @@ func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 		}
 		return c
 	}
-	merge(z.services, out.services, compareServices, equalServices, func(old, new *spec.Service) {
+	for old, new := range out.services.Since(z.services) {
+		if old != nil && new != nil && equalServices(old, new) {
+			continue
+		}
 		for _, s := range []*spec.Service{old, new} {
 			if s == nil {
 				continue
@@ -130,17 +127,23 @@ func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 				touch(unitKey{s.ID, a.Network}).serviceChanged = true
 			}
 		}
-	})
-	merge(z.endpoints, out.endpoints, compareEndpoints, equalEndpoints, func(old, new *spec.Endpoint) {
-		if old != nil {
+	}
+	// Of the endpoints that several nodes announce for one task, only the first counts.
+	seen := map[[2]string]bool{}
+	for e := range out.endpoints.Differences(z.endpoints) {
+		if seen[[2]string{e.Task, e.Network}] {
+			continue
+		}
+		seen[[2]string{e.Task, e.Network}] = true
+		if old := z.endpoints.First(e.Task, e.Network); old != nil {
 			c := touch(unitOf(*old))
 			c.remove = append(c.remove, old.Task)
 		}
-		if new != nil {
-			c := touch(unitOf(*new))
-			c.add = append(c.add, newEndpoint(*new))
+		if now := out.endpoints.First(e.Task, e.Network); now != nil {
+			c := touch(unitOf(*now))
+			c.add = append(c.add, newEndpoint(*now))
 		}
-	})
+	}
 
 	e := edits{
 		units: edit[unitKey, *unit]{from: z.units},
@@ -315,56 +318,6 @@ func (e *edits) withdraw(u *unit) {
 	})
 }
 
-// merge walks two sorted lists and tells of each element that is in one only or
-// that differs. Of elements that compare as equal only the first counts. There
-// are very many and they are large: they are not copied.
-func merge[T any](old, new []T, compare func(a, b *T) int, equal func(a, b *T) bool, fn func(old, new *T)) {
-	for i, j := 0, 0; i < len(old) || j < len(new); {
-		c := 0
-		switch {
-		case i == len(old):
-			c = 1
-		case j == len(new):
-			c = -1
-		default:
-			c = compare(&old[i], &new[j])
-		}
-		switch {
-		case c < 0:
-			fn(&old[i], nil)
-			i = next(old, i, compare)
-		case c > 0:
-			fn(nil, &new[j])
-			j = next(new, j, compare)
-		default:
-			if !equal(&old[i], &new[j]) {
-				fn(&old[i], &new[j])
-			}
-			i, j = next(old, i, compare), next(new, j, compare)
-		}
-	}
-}
-
-// next is the index of the first element after i that is another.
-func next[T any](s []T, i int, compare func(a, b *T) int) int {
-	k := i + 1
-	for k < len(s) && compare(&s[i], &s[k]) == 0 {
-		k++
-	}
-	return k
-}
-
-func sorted[T any](s []T, compare func(a, b *T) int) bool {
-	for i := 1; i < len(s); i++ {
-		if compare(&s[i-1], &s[i]) > 0 {
-			return false
-		}
-	}
-	return true
-}
-
-func compareServices(a, b *spec.Service) int { return strings.Compare(a.ID, b.ID) }
-
 // equalServices compares what names depend on.
 func equalServices(a, b *spec.Service) bool {
 	return a.Spec.Name == b.Spec.Name &&
@@ -375,15 +328,6 @@ func equalServices(a, b *spec.Service) bool {
 			return x.Network == y.Network && slices.Equal(x.Aliases, y.Aliases)
 		})
 }
-
-func compareEndpoints(a, b *spec.Endpoint) int {
-	if c := strings.Compare(a.Task, b.Task); c != 0 {
-		return c
-	}
-	return strings.Compare(a.Network, b.Network)
-}
-
-func equalEndpoints(a, b *spec.Endpoint) bool { return a.Equal(*b) }
 
 // lower is RFC 4343's folding: ASCII only, which is all that names have.
 func lower(s string) string { return strings.ToLower(s) }

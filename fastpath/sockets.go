@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -66,7 +67,7 @@ func (c Caller) Compare(o Caller) int {
 func (s Server) Compare(o Server) int { return cmp.Or(cmp.Compare(s.VNI, o.VNI), s.VIP.Compare(o.VIP)) }
 
 func (s Server) same(o Server) bool {
-	return s.Compare(o) == 0 && s.Random == o.Random && slices.Equal(s.Backends, o.Backends)
+	return s.Compare(o) == 0 && s.Random == o.Random && (sorted.Same(s.Backends, o.Backends) || slices.Equal(s.Backends, o.Backends))
 }
 
 func (s Server) slots() (n int) {
@@ -122,7 +123,9 @@ func DesiredSockets(v *spec.View, servers func(spec.Network) []Server) Sockets {
 		if len(tasks[n.ID]) == 0 || !maySocket(n) {
 			continue
 		}
-		for _, server := range servers(n) {
+		all := servers(n)
+		s.Servers = slices.Grow(s.Servers, len(all))
+		for _, server := range all {
 			if slots := server.slots(); server.VIP.Is4() && slots > 0 && slots <= MaxSlots && len(s.Servers) < MaxServers {
 				server.VNI = n.VNI
 				s.Servers = append(s.Servers, server)
@@ -184,16 +187,15 @@ func (o SetCallers) String() string { return o.Object() + ": update (" + o.Why +
 // DiffSockets returns what leads from have to want. Servers come first, because a new agent finds
 // those of its predecessor.
 func DiffSockets(want, have Sockets) (ops []reconcile.Op) {
-	for _, h := range have.Servers {
-		if _, ok := want.Server(h.VNI, h.VIP); !ok && want.Complete {
+	var set []reconcile.Op
+	sorted.Pairs(want.Servers, have.Servers, func(a, b *Server) int { return a.Compare(*b) }, func(w, h *Server) {
+		if w == nil && want.Complete {
 			ops = append(ops, SetServer{Server{VNI: h.VNI, VIP: h.VIP}})
+		} else if w != nil && (h == nil || !w.same(*h)) {
+			set = append(set, SetServer{*w})
 		}
-	}
-	for _, w := range want.Servers {
-		if h, _ := have.Server(w.VNI, w.VIP); !w.same(h) {
-			ops = append(ops, SetServer{w})
-		}
-	}
+	})
+	ops = append(ops, set...)
 	present := slices.DeleteFunc(slices.Clone(want.Callers), func(c Caller) bool { return slices.Contains(have.Absent, c.Netns) })
 	if have.Fault != "" || !slices.Equal(present, have.Callers) {
 		ops = append(ops, SetCallers{Want: present, Why: cmp.Or(have.Fault, "the tasks have changed")})

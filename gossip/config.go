@@ -21,6 +21,8 @@ type Config struct {
 	// Cluster is the cluster's ID. It is part of all that is sealed and signed;
 	// what is of another cluster is dropped.
 	Cluster string
+	// Roster has Snapshots list their endpoints in that field. A Snapshot then costs what has changed.
+	Roster bool
 	// Keys seal and open all that is sent; see [Gossip.SetKeys].
 	Keys Keyring
 	// Signer signs what this node says: Ed25519 or P-256. See [Gossip.SetSigner].

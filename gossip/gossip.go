@@ -39,6 +39,8 @@ type Snapshot struct {
 	Members []Member
 	// Endpoints of members that are not dead, by Key, then Node.
 	Endpoints []spec.Endpoint
+	// Roster has them instead, if Config.Roster is set.
+	Roster *spec.Roster
 	// Away are those of members whose machine is there and whose agent has been gone for
 	// longer than it may be (spec.Peer.Away), in the same order.
 	Away []spec.Endpoint
@@ -54,6 +56,7 @@ var ErrLeft = errors.New("gossip: this node has left the cluster")
 // Run. All methods may be called concurrently, before and during Run.
 type Gossip struct {
 	cfg    Config
+	listed listing // under mu
 	tune   Tuning
 	log    *slog.Logger
 	folder string   // of what has to outlive the process
@@ -469,7 +472,11 @@ func (g *Gossip) build() *Snapshot {
 	}
 	slices.SortFunc(s.Members, func(a, b Member) int { return strings.Compare(a.Peer.ID, b.Peer.ID) })
 
-	s.Endpoints, s.Away = endpoints(shown), endpoints(away)
+	if s.Away = endpoints(away); g.cfg.Roster {
+		s.Roster = g.listed.update(shown)
+	} else {
+		s.Endpoints = endpoints(shown)
+	}
 	return s
 }
 

@@ -58,6 +58,7 @@ type record struct {
 	horizon uint64
 	entries map[string]*entry
 	tombs   int
+	edits   uint64 // how often entries were set
 	// state, sig, key and cover are of the delta that led here.
 	state [32]byte
 	sig   []byte
@@ -115,6 +116,7 @@ func (r *record) apply(d *delta, now time.Time, force bool) outcome {
 func (r *record) take(d *delta, now time.Time) {
 	if d.full {
 		r.entries, r.tombs = make(map[string]*entry, len(d.changes)), 0
+		r.edits++
 		r.epoch, r.seq, r.horizon = d.epoch, 0, d.seq
 	}
 	for _, c := range d.changes {
@@ -147,6 +149,7 @@ func (r *record) put(c change, now time.Time) {
 		r.tombs++
 	}
 	r.entries[key] = e
+	r.edits++
 }
 
 // stateAfter is the state of the record once d is applied.

@@ -91,7 +91,7 @@ func (g *Gossip) Stats() Stats {
 		s.Refused[name] = g.wall.refused[r].Load()
 	}
 	snap := g.Snapshot()
-	s.Endpoints = len(snap.Endpoints)
+	s.Endpoints = len(snap.Endpoints) + len(snap.Roster.All())
 	for _, m := range snap.Members {
 		switch m.Liveness {
 		case spec.PeerDead:

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,7 +24,8 @@ func Desired(v *spec.View) State {
 	}
 	s.Complete = v.Complete
 	b := &builder{v: v, self: self, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{},
-		taken: map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{}}
+		taken: map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{},
+		services: v.AllServices().With(spec.Exposed), own: v.AllEndpoints().On(v.Self), routed: map[tableKey]bool{}}
 	for _, n := range v.Networks {
 		if n.Internal || len(n.Subnets) == 0 {
 			continue // no way out
@@ -38,7 +40,7 @@ func Desired(v *spec.View) State {
 	// Ports of services first: they are the cluster's, and a clash is the
 	// managers' to prevent.
 	for _, v6 := range []bool{false, true} {
-		for _, svc := range v.Services {
+		for _, svc := range b.services {
 			b.service(svc, v6)
 		}
 		for _, sb := range v.Sandboxes {
@@ -52,6 +54,27 @@ func Desired(v *spec.View) State {
 	return s
 }
 
+// Differs reports whether Desired may return something else than for an earlier View, from which v differs in some parts.
+func Differs(v, was *spec.View, changed spec.Change) bool {
+	if changed.In(spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks) {
+		return true
+	}
+	exposed := v.AllServices().With(spec.Exposed)
+	if !sorted.Same(exposed, was.AllServices().With(spec.Exposed)) {
+		return true
+	}
+	// This node's tasks matter only with ports of their own, floating addresses, or ports in mode local.
+	own := func(v *spec.View) bool {
+		return slices.ContainsFunc(v.Sandboxes, func(b spec.Sandbox) bool { return len(b.Ports) > 0 || b.Egress != "" })
+	}
+	if len(v.Addresses) == 0 && !own(v) && !own(was) && !slices.ContainsFunc(exposed, func(s *spec.Service) bool {
+		return slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortLocal })
+	}) {
+		return false
+	}
+	return changed.In(spec.ChangedSandboxes) || !slices.Equal(v.AllEndpoints().On(v.Self), was.AllEndpoints().On(v.Self))
+}
+
 type network struct {
 	spec.Network
 	ns, dev string
@@ -61,11 +84,15 @@ type network struct {
 type builder struct {
 	v    *spec.View
 	self spec.Peer
+	// services are those with ports, routes or an egress address.
+	services []*spec.Service
+	own      []*spec.Endpoint // of this node
 	*State
 	nets   map[string]*network // by ID
 	slots  map[localKey]bool
 	taken  map[sourcePortsKey]takenPorts
 	direct map[tableKey]bool // tables that have their Direct addresses
+	routed map[tableKey]bool // tables that have their nodes
 }
 
 // at tells whether a port is published to clients of a family. A port of a floating address gets its IP address.
@@ -80,7 +107,7 @@ func (b *builder) at(p *spec.Port, v6 bool) bool {
 	return !p.Addr.IsValid() || p.Addr.Is6() == v6
 }
 
-func (b *builder) service(svc spec.Service, v6 bool) {
+func (b *builder) service(svc *spec.Service, v6 bool) {
 	n := b.nets[svc.Ingress]
 	if n == nil {
 		return
@@ -104,7 +131,7 @@ func (b *builder) service(svc spec.Service, v6 bool) {
 			b.Add(Private{Addr: vip})
 			b.nodes(n, v6)
 		case spec.PortLocal:
-			takes, drains := localBackends(b.v, svc.ID, n.Network, v6)
+			takes, drains := localBackends(b.own, svc.ID, n.Network, v6)
 			if !v6 || n.Has6() {
 				b.local(n, owner, p, v6, takes, drains)
 			}
@@ -121,8 +148,8 @@ func (b *builder) sandbox(sb spec.Sandbox, v6 bool) {
 	if !ok {
 		return
 	}
-	drains := slices.ContainsFunc(b.v.Endpoints, func(e spec.Endpoint) bool {
-		return e.Task == sb.Task && e.Network == n.ID && e.Node == b.v.Self && e.State == spec.EndpointDraining
+	drains := slices.ContainsFunc(b.own, func(e *spec.Endpoint) bool {
+		return e.Task == sb.Task && e.Network == n.ID && e.State == spec.EndpointDraining
 	})
 	owner := objects.Owner{Kind: objects.Task, ID: sb.Task, Name: sb.Name}
 	for _, p := range sb.Ports {
@@ -222,6 +249,10 @@ func (b *builder) local(n *network, owner objects.Owner, p spec.Port, v6 bool, t
 
 // nodes adds the nodes that replies may have to go to.
 func (b *builder) nodes(n *network, v6 bool) {
+	if b.routed[tableKey{n.ns, v6}] {
+		return
+	}
+	b.routed[tableKey{n.ns, v6}] = true
 	for _, p := range b.v.Peers {
 		if p.ID != b.v.Self && routable(p) {
 			b.Add(Node{Netns: n.ns, Number: p.Number, MTU: b.v.PathMTU(n.Network, p, v6), V6: v6})
@@ -231,10 +262,10 @@ func (b *builder) nodes(n *network, v6 bool) {
 
 // localBackends lists the addresses, of one family, of a service's endpoints on this node
 // that take connections, and of those that only keep them.
-func localBackends(v *spec.View, service string, n spec.Network, v6 bool) (takes, drains []netip.Addr) {
+func localBackends(own []*spec.Endpoint, service string, n spec.Network, v6 bool) (takes, drains []netip.Addr) {
 	state := map[netip.Addr]spec.EndpointState{}
-	for _, e := range v.Endpoints {
-		if e.Node != v.Self || e.Service != service || e.Network != n.ID {
+	for _, e := range own {
+		if e.Service != service || e.Network != n.ID {
 			continue
 		}
 		for _, a := range e.Addrs {
@@ -268,7 +299,7 @@ func Health(v *spec.View, published uint16, protocol string) (localReplicas int,
 // HealthAt returns what Health does, for the port at one floating address, given by its name. Without a name it
 // returns the most replicas that the port has at any address.
 func HealthAt(v *spec.View, address string, published uint16, protocol string) (localReplicas int, ok bool) {
-	for _, svc := range v.Services {
+	for _, svc := range v.AllServices().With(spec.Exposed) {
 		for _, p := range svc.Ports {
 			if p.Mode != spec.PortLocal || p.Published != published || p.Protocol != protocol {
 				continue
@@ -279,7 +310,7 @@ func HealthAt(v *spec.View, address string, published uint16, protocol string) (
 			ok = true
 			if n, found := v.Network(svc.Ingress); found {
 				for _, v6 := range []bool{false, true} {
-					takes, _ := localBackends(v, svc.ID, n, v6)
+					takes, _ := localBackends(v.AllEndpoints().On(v.Self), svc.ID, n, v6)
 					localReplicas = max(localReplicas, len(takes))
 				}
 			}

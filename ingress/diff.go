@@ -72,6 +72,9 @@ func (o Op) String() string {
 // addresses, where programs serve their own machine. The time is always
 // zero: nothing here waits for a moment.
 func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
+	if want.Same(have.Set) {
+		return nil, time.Time{}
+	}
 	held := map[any]bool{}
 	var put, del, refuse []Object
 	wanted := want

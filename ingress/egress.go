@@ -121,8 +121,8 @@ func link(address, network string, v6 bool) netip.Addr {
 
 // egress adds the ways out of the services that have an egress address, and binds their tasks to them.
 func (b *builder) egress() {
-	for i := range b.v.Services {
-		if s := &b.v.Services[i]; s.Spec.Egress != "" && b.nets[s.Ingress] != nil {
+	for _, s := range b.services {
+		if s.Spec.Egress != "" && b.nets[s.Ingress] != nil {
 			b.exits(b.nets[s.Ingress], b.address(s.Spec.Egress))
 		}
 	}

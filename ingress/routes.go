@@ -10,8 +10,7 @@ import (
 // port, so their replies need the same marks and routes. See package internal/proxy/slots.
 func (b *builder) routes() {
 	done := map[string]bool{}
-	for i := range b.v.Services {
-		s := &b.v.Services[i]
+	for _, s := range b.services {
 		n := b.nets[s.Ingress]
 		if len(s.Spec.Routes) == 0 || n == nil || done[n.ID] {
 			continue

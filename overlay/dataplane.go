@@ -3,6 +3,7 @@ package overlay
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/reconcile"
@@ -45,6 +46,7 @@ type Target struct {
 	Dataplane
 	quiet  *quiet
 	ledger *ledger // a pointer keeps Target comparable
+	sieve  *sieve
 }
 
 // quiet is of what Diff had nothing to say last.
@@ -61,7 +63,7 @@ func (Target) Same(a, b State) bool {
 }
 
 // NewTarget makes a Target.
-func NewTarget(d Dataplane) Target { return Target{d, &quiet{}, &ledger{}} }
+func NewTarget(d Dataplane) Target { return Target{d, &quiet{}, &ledger{}, &sieve{}} }
 
 // Apply implements reconcile.Target.
 func (t Target) Apply(ctx context.Context, op reconcile.Op) error {
@@ -79,8 +81,14 @@ func (t Target) Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) 
 	if want.Is(q.want) && have.Is(q.have) {
 		return nil, time.Time{}
 	}
-	resolved := want.Resolve(have)
-	ops := diff(resolved, t.ledger.forgive(resolved, have))
+	compare := func(want, have State) []reconcile.Op {
+		resolved := want.Resolve(have)
+		return diff(resolved, t.ledger.forgive(resolved, have))
+	}
+	ops := compare(t.sieve.sift(want, have))
+	if slices.ContainsFunc(ops, makesVXLAN) {
+		ops = compare(want, have)
+	}
 	if *q = (quiet{}); len(ops) == 0 {
 		*q = quiet{want, have}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/base32"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -71,9 +70,14 @@ type network struct {
 	ns     string
 	mtu    int
 	less   int                 // see VXLAN.Less
-	taken  map[netip.Addr]bool // local endpoints, VIPs and gateways
+	here   map[netip.Addr]bool // local endpoints and gateways
 	hasV6  bool
 	hostIf string
+}
+
+// free reports whether an address can be another endpoint's.
+func (n *network) free(a netip.Addr, services *spec.Catalog) bool {
+	return n.Contains(a) && !n.here[a] && len(services.At(n.ID, a)) == 0
 }
 
 func (n *network) gateway(v6 bool) netip.Addr {
@@ -87,7 +91,7 @@ func (n *network) gateway(v6 bool) netip.Addr {
 
 // network adds what a network needs whoever is on it.
 func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network {
-	n := &network{Network: sn, ns: spec.OverlayNetns(v.Instance, sn), mtu: sn.MTU, less: sn.Overhead(v.Underlay.Addr) - s.Overhead, taken: map[netip.Addr]bool{},
+	n := &network{Network: sn, ns: spec.OverlayNetns(v.Instance, sn), mtu: sn.MTU, less: sn.Overhead(v.Underlay.Addr) - s.Overhead, here: map[netip.Addr]bool{},
 		hostIf: ifName(HostPrefix, sn.ID)}
 	n.hasV6 = n.Has6()
 	out := !n.Internal && len(n.Subnets) > 0
@@ -131,16 +135,11 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 		set(VXLANDev, "net.ipv4.conf."+VXLANDev+".accept_local", "1")
 	}
 	for _, g := range n.Gateways {
-		n.taken[g] = true
+		n.here[g] = true
 		s.Add(Addr{Netns: n.ns, Dev: "lo", Prefix: host(g)})
 	}
 	for _, p := range n.Subnets {
 		s.Add(Route{Netns: n.ns, Dst: p, Metric: MetricUnreachable, Type: "unreachable"})
-	}
-	for i := range v.Services {
-		for _, a := range v.Services[i].VIPsOn(n.ID) {
-			n.taken[a] = true
-		}
 	}
 
 	if out {
@@ -178,7 +177,7 @@ func (s *State) devSysctls(ns, dev string) {
 }
 
 // sandbox adds the wires of one task.
-func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
+func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec.Catalog, level int) {
 	owner := objects.Owner{Kind: objects.Task, ID: b.Task, Name: b.Name}
 	s.Owners[b.Netns] = owner
 	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Owns(), NoLoopback6: b.NoLoopback6})
@@ -196,7 +195,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 	for i, a := range b.Attachments {
 		n := nets[a.Network]
 		addrs := slices.DeleteFunc(slices.Clone(a.Addrs), func(x netip.Addr) bool {
-			return n == nil || !n.Contains(x) || n.taken[x]
+			return n == nil || !n.free(x, services)
 		})
 		if n == nil || seen[a.Network] || len(addrs) == 0 {
 			continue
@@ -217,7 +216,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, level int) {
 		s.Add(Sysctl{n.ns, dev, "net.ipv4.conf." + dev + ".arp_ignore", arpIgnore})
 		v4, v6 := false, false
 		for _, x := range addrs {
-			n.taken[x] = true
+			n.here[x] = true
 			gw, ethMetric, ovMetric := spec.LinkGateway, number, 0
 			v4, v6 = v4 || x.Is4(), v6 || x.Is6()
 			if x.Is6() {
@@ -318,76 +317,6 @@ func (s *State) addFirst(o Object) {
 // linux/ipv6_route.h); 0 stands for it in requests, but not in answers.
 const metric6 = 1024
 
-// remotes adds the routes to a network's endpoints on other nodes, and these
-// nodes as next hops. Addresses that a local task has, or that aren't an
-// endpoint's to have, are left out, whatever gossip says.
-func (s *State) remotes(v *spec.View, n *network) {
-	if n.Driver == spec.DriverBridge {
-		return // it is nowhere else
-	}
-	type claim struct {
-		e *spec.Endpoint
-		p spec.Peer
-	}
-	claims := map[netip.Addr]claim{}
-	for i := range len(v.Endpoints) + len(v.Away) {
-		var e *spec.Endpoint
-		if i < len(v.Endpoints) {
-			e = &v.Endpoints[i]
-		} else {
-			e = &v.Away[i-len(v.Endpoints)]
-		}
-		if e.Network != n.ID || e.Node == v.Self {
-			continue
-		}
-		p, ok := v.Peer(e.Node)
-		if !ok || !p.Routed() || p.Number < 1 || p.Number > spec.MaxNodes ||
-			!p.Addr.IsValid() || p.Addr.Is4() != v.Underlay.Addr.Is4() {
-			continue
-		}
-		for _, a := range e.Addrs {
-			if !n.Contains(a) || n.taken[a] {
-				continue
-			}
-			if c, ok := claims[a]; ok && !better(p, *e, c.p, *c.e) {
-				continue
-			}
-			claims[a] = claim{e, p}
-		}
-	}
-	if published(v, n.ID) {
-		// Replies to a client go back to the node where it entered, which need
-		// not have an endpoint.
-		for _, p := range v.Peers {
-			if p.ID != v.Self && p.Routed() && p.Number >= 1 && p.Number <= spec.MaxNodes &&
-				p.Addr.IsValid() && p.Addr.Is4() == v.Underlay.Addr.Is4() {
-				mac := spec.VTEPMAC(p.Number).String()
-				s.Add(Neigh{n.ns, VXLANDev, spec.RouterAddr(p.Number), mac})
-				if n.hasV6 {
-					s.Add(Neigh{n.ns, VXLANDev, router6(p.Number), mac})
-				}
-				s.Add(FDB{n.ns, mac, v.Reach(n.Network, p)})
-			}
-		}
-	}
-	hops := map[netip.Addr]bool{}
-	for _, a := range slices.SortedFunc(maps.Keys(claims), netip.Addr.Compare) {
-		p := claims[a].p
-		router, metric := spec.RouterAddr(p.Number), 0
-		if a.Is6() {
-			router, metric = router6(p.Number), metric6
-		}
-		if !hops[router] {
-			hops[router] = true
-			mac := spec.VTEPMAC(p.Number).String()
-			s.Add(Neigh{n.ns, VXLANDev, router, mac})
-			s.Add(FDB{n.ns, mac, v.Reach(n.Network, p)})
-		}
-		s.Add(Route{Netns: n.ns, Dst: host(a), Metric: metric, Via: router, Dev: VXLANDev, Src: n.gateway(a.Is6()), Onlink: true,
-			MTU: v.PathMTU(n.Network, p, a.Is6())})
-	}
-}
-
 // PathOwner is who the objects of spec.PathNetwork are for.
 const PathOwner = "VXLAN probes failed"
 
@@ -419,25 +348,11 @@ func hasOverlay(v *spec.View) bool {
 
 // published tells whether a network's packets enter or leave by any node: by a published port, or an egress address.
 func published(v *spec.View, network string) bool {
-	return slices.ContainsFunc(v.Services, func(s spec.Service) bool {
+	return slices.ContainsFunc(v.AllServices().With(spec.Exposed), func(s *spec.Service) bool {
 		return s.Ingress == network &&
 			(s.Spec.Egress != "" || len(s.Spec.Routes) > 0 ||
 				slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress }))
 	})
-}
-
-// better tells whether, of two nodes that claim the same address, p with e is
-// to be believed rather than q with f. One of them is behind: better the one
-// that answers, then the one whose task isn't on its way out.
-func better(p spec.Peer, e spec.Endpoint, q spec.Peer, f spec.Endpoint) bool {
-	return cmp.Or(cmp.Compare(p.Liveness, q.Liveness), cmp.Compare(drains(e), drains(f)), strings.Compare(e.Key(), f.Key())) < 0
-}
-
-func drains(e spec.Endpoint) int {
-	if e.State == spec.EndpointDraining {
-		return 1
-	}
-	return 0
 }
 
 // router6 is a node's next hop for IPv6.

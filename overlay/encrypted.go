@@ -3,6 +3,7 @@ package overlay
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/reconcile/objects"
@@ -111,7 +112,7 @@ func (o WGPeer) String() string {
 // encryption adds WireGuard with all nodes that have keys, if the cluster has encrypted
 // networks. A node has its devices before it has tasks, so that the others' first packets find
 // them.
-func (s *State) encryption(v *spec.View, self spec.Peer) {
+func (s *State) encryption(v indexed, self spec.Peer) {
 	if !v.Encryption.On() {
 		return
 	}
@@ -119,18 +120,18 @@ func (s *State) encryption(v *spec.View, self spec.Peer) {
 	if v.Underlay.EncryptionPort == 0 {
 		return
 	}
-	talks := map[string]bool{} // nodes that this one exchanges packets with
-	all := false
+	all, some := false, false
 	for _, n := range v.Networks {
-		all = all || n.Encrypted && published(v, n.ID)
+		all, some = all || n.Encrypted && published(v.View, n.ID), some || n.Encrypted
 	}
-	for _, list := range [][]spec.Endpoint{v.Endpoints, v.Away} {
-		for i := range list {
-			if e := &list[i]; !talks[e.Node] && e.Node != v.Self {
+	// talks reports whether this node exchanges packets with another.
+	talks := func(node string) bool {
+		return some && slices.ContainsFunc(v.endpoints[:], func(r *spec.Roster) bool {
+			return slices.ContainsFunc(r.On(node), func(e *spec.Endpoint) bool {
 				n, ok := v.Network(e.Network)
-				talks[e.Node] = ok && n.Encrypted
-			}
-		}
+				return ok && n.Encrypted
+			})
+		})
 	}
 	for g := max(v.Encryption.Keep, 1); g <= v.Encryption.Newest; g++ {
 		if g+spec.MaxEncryptionKeys <= v.Encryption.Newest {
@@ -146,7 +147,7 @@ func (s *State) encryption(v *spec.View, self spec.Peer) {
 				continue
 			}
 			s.Add(WGPeer{Dev: dev, Public: k.Public, Endpoint: netip.AddrPortFrom(p.Addr, uint16(k.Port)), Addr: spec.EncryptedAddr(p.Number, g).Addr(),
-				Alive: p.Routed() && (all || v.EncryptAll || talks[p.ID])})
+				Alive: p.Routed() && (all || v.EncryptAll || talks(p.ID))})
 		}
 	}
 }

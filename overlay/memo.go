@@ -1,26 +1,31 @@
 package overlay
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Memo keeps the parts of the last State, so that a change on another node costs only the routes of
-// its networks. The zero Memo is ready.
+// Memo keeps the parts of the last State, so that a change on another node costs only the routes to
+// the addresses that it concerns. The zero Memo is ready.
 type Memo struct {
+	view    indexed
 	self    spec.Peer
-	nets    map[string]*network            // by ID; nil: nothing is kept
-	local   State                          // networks and tasks of this node
-	remotes map[string]objects.Set[Object] // by network
-	peers   objects.Set[Object]            // what is for nodes, on whichever network
+	nets    map[string]*network // by ID; nil: nothing is kept
+	local   State               // networks and tasks of this node
+	remotes map[string]*remotes // by network
+	routes  objects.Set[Object] // of all remotes
+	others  objects.Set[Object] // what is for nodes, on whichever network
 	last    State
 
 	listed, sorted []netip.AddrPort // View.Agents
-	others         []netip.AddrPort // agents of Peers that aren't listed
+	unlisted       []netip.AddrPort // agents of Peers that aren't listed
 	v4             bool
 	text           string
 }
@@ -40,46 +45,129 @@ func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]boo
 	}
 	s.Complete = v.Complete
 	s.Owners[""] = objects.Owner{Kind: objects.Node}
-	s.encryption(v, self)
+	now := index(v)
+	s.encryption(now, self)
 	s.path(v, self)
 	s.members(v, m)
 
-	anew := m.nets == nil || self != m.self || changed.In(spec.ChangedSelf|spec.ChangedNetworks|spec.ChangedServices|spec.ChangedSandboxes)
 	before := m.nets
+	whole := before == nil || self != m.self || changed.In(spec.ChangedSelf)
+	var vips map[netip.Addr]bool
+	if !whole {
+		vips = revisedVIPs(now.services, m.view.services)
+	}
+	anew := whole || changed.In(spec.ChangedNetworks|spec.ChangedSandboxes) || attached(v.Sandboxes, vips)
 	if anew {
-		m.makeLocal(v, self, s)
+		m.makeLocal(v, now.services, self, s)
 	}
-	same := !anew && s.Set.Alike(m.peers)
-	remotes := make(map[string]objects.Set[Object], len(m.nets))
-	for id, n := range m.nets {
-		r := State{Set: m.remotes[id]}
-		if was := before[id]; was == nil || networks[id] || changed.In(spec.ChangedSelf) || anew && !maps.Equal(was.taken, n.taken) {
-			r.Set = objects.Sized[Object](r.Len())
-			r.remotes(v, n)
-			same = same && r.Set.Alike(m.remotes[id])
+	m.routes = m.routes.Copy()
+	for id, r := range m.remotes {
+		if m.nets[id] == nil {
+			for a := range r.routes {
+				r.remove(&m.routes, a)
+			}
+			delete(m.remotes, id)
 		}
-		remotes[id] = r.Set
 	}
-	if same {
-		return m.last
+	for id, n := range m.nets {
+		if m.remotes[id] == nil {
+			m.remotes[id] = &remotes{map[netip.Addr]remote{}, map[hop]int{}}
+		}
+		switch was := before[id]; {
+		case whole || was == nil || was.Version != n.Version:
+			m.remotes[id].update(&m.routes, now, n, nil)
+		case networks[id] || anew && !maps.Equal(was.here, n.here):
+			m.remotes[id].update(&m.routes, now, n, m.moved(now, was, n, vips))
+		}
+		s.nextHops(v, n, m.remotes[id])
 	}
-	m.peers, m.remotes, m.last = s.Set, remotes, m.local.Clone()
-	m.last.AddAll(m.peers)
-	for _, r := range remotes {
-		m.last.AddAll(r)
+	m.view = now
+	same := !anew && s.Set.Alike(m.others)
+	for range m.routes.BulkChanges(m.last.Set) {
+		same = false
+		break
+	}
+	if !same {
+		m.others, m.last = s.Set, m.local.Clone()
+		m.last.AddAll(m.others)
+		m.last.CopyBulk(m.routes)
 	}
 	return m.last
 }
 
+// revisedVIPs returns the virtual IPs, on any network, of the services that differ between two Catalogs.
+func revisedVIPs(is, was *spec.Catalog) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	for s := range is.Revisions(was) {
+		for _, on := range s.VIPs {
+			for _, a := range on.Addrs {
+				out[a] = true
+			}
+		}
+	}
+	return out
+}
+
+// attached reports whether a sandbox has one of some addresses.
+func attached(sandboxes []spec.Sandbox, addrs map[netip.Addr]bool) bool {
+	for i := range sandboxes {
+		for _, on := range sandboxes[i].Attachments {
+			if slices.ContainsFunc(on.Addrs, func(a netip.Addr) bool { return addrs[a] }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// moved returns the addresses of a network whose routes may be others than in the last View.
+func (m *Memo) moved(v indexed, was, is *network, vips map[netip.Addr]bool) map[netip.Addr]bool {
+	out := maps.Clone(vips)
+	for _, here := range []map[netip.Addr]bool{was.here, is.here} {
+		for a := range here {
+			if was.here[a] != is.here[a] {
+				out[a] = true
+			}
+		}
+	}
+	add := func(e *spec.Endpoint) {
+		if e.Network == is.ID {
+			for _, a := range e.Addrs {
+				out[a] = true
+			}
+		}
+	}
+	var nodes []string
+	sorted.Pairs(v.Peers, m.view.Peers, func(a, b *spec.Peer) int { return strings.Compare(a.ID, b.ID) }, func(a, b *spec.Peer) {
+		if a == nil || b == nil || *a != *b {
+			nodes = append(nodes, cmp.Or(a, b).ID)
+		}
+	})
+	for i, r := range v.endpoints {
+		for e := range r.Differences(m.view.endpoints[i]) {
+			add(e)
+		}
+		for _, id := range nodes {
+			for _, e := range r.On(id) {
+				add(e)
+			}
+		}
+	}
+	return out
+}
+
 // makeLocal derives the objects that don't depend on other nodes. It takes all but the objects from s.
-func (m *Memo) makeLocal(v *spec.View, self spec.Peer, s State) {
-	s.Set = objects.Sized[Object](m.last.Len())
+func (m *Memo) makeLocal(v *spec.View, services *spec.Catalog, self spec.Peer, s State) {
+	s.Set = objects.Sized[Object](m.local.Len())
 	m.self, m.nets = self, map[string]*network{}
+	if m.remotes == nil {
+		m.remotes = map[string]*remotes{}
+	}
 	for _, n := range v.Networks {
 		m.nets[n.ID] = s.network(v, self, n)
 	}
 	for _, b := range v.Sandboxes {
-		s.sandbox(b, m.nets, v.Level)
+		s.sandbox(b, m.nets, services, v.Level)
 	}
 	m.local = s
 }
@@ -95,12 +183,12 @@ func (m *Memo) agents(v *spec.View, ofPeers []netip.AddrPort) string {
 		_, listed := slices.BinarySearchFunc(m.sorted, a, netip.AddrPort.Compare)
 		return listed
 	})
-	if m.text == "" || !slices.Equal(others, m.others) {
+	if m.text == "" || !slices.Equal(others, m.unlisted) {
 		var all []string
 		for _, a := range slices.Concat(m.sorted, others) {
 			all = append(all, a.String())
 		}
-		m.others, m.text = others, Join(all)
+		m.unlisted, m.text = others, Join(all)
 	}
 	return m.text
 }

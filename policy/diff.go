@@ -79,6 +79,9 @@ func Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
 // Between returns the Change from h to w.
 func Between(w, h Network) Op {
 	o := Op{Verb: Change, Network: w}
+	if shared(w.Lists, h.Lists) && shared(w.Entries, h.Entries) {
+		return o
+	}
 	for l, rules := range w.Lists {
 		if is, ok := h.Lists[l]; !ok || is != rules {
 			o.Lists = append(o.Lists, l)
@@ -94,8 +97,11 @@ func Between(w, h Network) Op {
 			o.Add = append(o.Add, e)
 		}
 	}
+	unwanted := len(h.Entries) - len(w.Entries) + len(o.Add)
 	for e := range h.Entries {
-		if !w.Entries[e] {
+		if len(o.Del) == unwanted {
+			break
+		} else if !w.Entries[e] {
 			o.Del = append(o.Del, e)
 		}
 	}

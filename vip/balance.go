@@ -51,8 +51,9 @@ type taker struct {
 
 // chooser knows what the servers of one network are chosen by.
 type chooser struct {
-	v       *spec.View
-	network string
+	v         *spec.View
+	endpoints *spec.Roster
+	network   string
 	// tasks counts the network's endpoints by node, and of by service and node; made when first
 	// needed.
 	tasks map[string]int
@@ -132,8 +133,7 @@ func (c *chooser) near(s *spec.Service, all []taker, weight func(taker) int) []t
 func (c *chooser) clients(s *spec.Service) map[string]int {
 	if c.tasks == nil {
 		c.tasks, c.of = map[string]int{}, map[string]map[string]int{}
-		for i := range c.v.Endpoints {
-			e := &c.v.Endpoints[i]
+		for _, e := range c.endpoints.All() {
 			if e.Network != c.network || e.State == spec.EndpointDraining {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 )
 
@@ -66,7 +67,7 @@ func (Target) Same(a, b State) bool {
 		return x.Is(y) && x.Absent == y.Absent && x.Fault == y.Fault && slices.Equal(x.Locals, y.Locals) &&
 			maps.EqualFunc(x.Routed, y.Routed, slices.Equal) &&
 			slices.Equal(x.Orphans, y.Orphans) && (!claims || slices.Equal(x.Claimed, y.Claimed)) &&
-			slices.EqualFunc(x.Servers, y.Servers, Server.same)
+			(sorted.Same(x.Servers, y.Servers) || slices.EqualFunc(x.Servers, y.Servers, Server.same))
 	})
 }
 

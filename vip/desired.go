@@ -191,11 +191,24 @@ func Desired(v *spec.View) State { return State{}.Update(v, nil) }
 // Update returns Desired of a View that differs from the one that s was made of only on some
 // networks.
 func (s State) Update(v *spec.View, changed map[string]bool) State {
+	return s.update(index(v), changed)
+}
+
+// indexed is a View with its services and endpoints.
+type indexed struct {
+	*spec.View
+	services  *spec.Catalog
+	endpoints *spec.Roster
+}
+
+func index(v *spec.View) indexed { return indexed{v, v.AllServices(), v.AllEndpoints()} }
+
+func (s State) update(v indexed, changed map[string]bool) State {
 	st := State{Complete: v.Complete}
 	for _, n := range v.Networks {
 		want, ok := s.Network(n.ID)
 		if !ok || changed[n.ID] {
-			want = desiredNetwork(v, n)
+			want = desiredNetwork(v, n, nil)
 		}
 		st.Networks = append(st.Networks, want)
 	}
@@ -213,26 +226,15 @@ const (
 	takes
 )
 
-func desiredNetwork(v *spec.View, n spec.Network) Network {
+// desiredNetwork derives a network's servers, or only those of a part.
+func desiredNetwork(v indexed, n spec.Network, only *part) Network {
+	services := v.services
 	out := Network{ID: n.ID, Name: n.Name, Namespace: spec.OverlayNetns(v.Instance, n),
 		Subnets: slices.Clone(n.Subnets), Gateways: slices.Clone(n.Gateways)}
 
-	vips, services := map[netip.Addr]bool{}, map[string]bool{}
-	for i := range v.Services {
-		s := &v.Services[i]
-		services[s.ID] = true
-		if s.Spec.EndpointMode != spec.EndpointModeVIP {
-			continue
-		}
-		for _, a := range s.VIPsOn(n.ID) {
-			vips[a] = true
-		}
-	}
-
 	wills := map[string]*replicas{} // by service ID
 	locals, orphans, claimed := map[netip.Addr]bool{}, map[netip.Addr]bool{}, map[netip.Addr]bool{}
-	for i := range v.Endpoints {
-		e := &v.Endpoints[i]
+	for _, e := range only.endpoints(v.endpoints, n.ID) {
 		if e.Network != n.ID {
 			continue
 		}
@@ -252,7 +254,7 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 		p, known := v.Peer(e.Node)
 		dead := known && p.Liveness == spec.PeerDead && e.Node != v.Self
 		for _, a := range e.Addrs {
-			if !n.Contains(a) || n.IsGateway(a) || vips[a] {
+			if !n.Contains(a) || n.IsGateway(a) || holder(services, n.ID, a) != nil {
 				continue
 			}
 			claimed[a] = true
@@ -262,7 +264,7 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 			if e.Service == "" || dead || (e.State != spec.EndpointActive && e.State != spec.EndpointDraining) {
 				continue
 			}
-			if !services[e.Service] {
+			if services.Get(e.Service) == nil {
 				orphans[a] = true
 				continue
 			}
@@ -280,9 +282,8 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 	out.Claimed = slices.SortedFunc(maps.Keys(claimed), netip.Addr.Compare)
 	out.Orphans = slices.SortedFunc(maps.Keys(orphans), netip.Addr.Compare)
 
-	taken, choose := map[netip.Addr]bool{}, &chooser{v: v, network: n.ID}
-	for i := range v.Services {
-		s := &v.Services[i]
+	choose := &chooser{v: v.View, endpoints: v.endpoints, network: n.ID}
+	for _, s := range only.of(services) {
 		if len(s.Spec.Routes) > 0 && s.Ingress == n.ID {
 			if out.Routed == nil {
 				out.Routed = map[string][]Backend{}
@@ -293,18 +294,28 @@ func desiredNetwork(v *spec.View, n spec.Network) Network {
 		if s.Spec.EndpointMode != spec.EndpointModeVIP {
 			continue
 		}
-		for _, a := range s.VIPsOn(n.ID) {
+		vips := s.VIPsOn(n.ID)
+		for i, a := range vips {
 			mark, ok := n.VIPMark(a)
-			if !ok || n.IsGateway(a) || taken[a] {
+			if !ok || n.IsGateway(a) || holder(services, n.ID, a) != s || slices.Contains(vips[:i], a) {
 				continue
 			}
-			taken[a] = true
 			out.Servers = append(out.Servers, Server{VIP: a, Mark: mark, Service: s.ID, Name: s.Spec.Name,
 				Policy: policyOf(s.Spec.Balance), Backends: choose.backends(s, wills[s.ID], a.Is4())})
 		}
 	}
 	slices.SortFunc(out.Servers, func(a, b Server) int { return a.VIP.Compare(b.VIP) })
 	return out
+}
+
+// holder returns the service that is balanced at an address, or nil.
+func holder(services *spec.Catalog, network string, a netip.Addr) *spec.Service {
+	for _, s := range services.At(network, a) {
+		if s.Spec.EndpointMode == spec.EndpointModeVIP {
+			return s
+		}
+	}
+	return nil
 }
 
 // replicas are the endpoints of one service, by address.

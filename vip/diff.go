@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
 )
@@ -185,11 +186,17 @@ func diffNetwork(w, h Network, complete bool) []reconcile.Op {
 	case !slices.Equal(hdr.Locals, h.Locals):
 		ops = append(ops, SetNetwork{Want: hdr})
 	}
-	var last []reconcile.Op
-	for _, s := range h.Servers {
-		if _, ok := w.Server(s.VIP); ok {
-			continue
+	// Most servers are as wanted.
+	var unwanted, unsure []Server
+	sorted.Pairs(w.Servers, h.Servers, func(a, b *Server) int { return a.VIP.Compare(b.VIP) }, func(want, have *Server) {
+		if want == nil {
+			unwanted = append(unwanted, *have)
+		} else if have == nil || !complete || !matches(want, have) {
+			unsure = append(unsure, *want)
 		}
+	})
+	var last []reconcile.Op
+	for _, s := range unwanted {
 		if !complete {
 			continue // it stays for now
 		}
@@ -203,11 +210,11 @@ func diffNetwork(w, h Network, complete bool) []reconcile.Op {
 			ops = append(ops, DelServer{Network: hdr, Have: s})
 		case len(d.Backends) == 0 || !ok:
 			last = append(last, DelServer{Network: hdr, Have: s})
-		case !matches(d, s):
+		case !matches(&d, &s):
 			last = append(last, SetServer{Network: hdr, Want: d, Have: s})
 		}
 	}
-	for _, s := range w.Servers {
+	for _, s := range unsure {
 		hs, ok := h.Server(s.VIP)
 		if !ok {
 			hs = Server{VIP: s.VIP}
@@ -219,7 +226,7 @@ func diffNetwork(w, h Network, complete bool) []reconcile.Op {
 				return was || is // what is a VIP here can't be reached as an endpoint
 			})
 		}
-		if !ok || !matches(s, hs) {
+		if !ok || !matches(&s, &hs) {
 			ops = append(ops, SetServer{Network: hdr, Want: s, Have: hs})
 		}
 	}
@@ -242,8 +249,8 @@ func stay(have []Backend, orphans []netip.Addr) []Backend {
 	return out
 }
 
-func matches(want, have Server) bool {
-	open := len(want.Takes()) > 0
+func matches(want, have *Server) bool {
+	open := slices.ContainsFunc(want.Backends, func(b Backend) bool { return b.Weight > 0 })
 	return have.Fault == "" && !have.Stale && have.Open == open && (!open || want.Policy == have.Policy) && slices.Equal(want.Backends, have.Backends)
 }
 

@@ -79,7 +79,7 @@ func (d device) has(name string, sides []uint32) bool {
 
 // clear removes the filters at a side.
 func (d *device) clear(side uint32) (err error) {
-	d.filters = slices.DeleteFunc(d.filters, func(f netlink.Filter) bool {
+	d.filters = slices.DeleteFunc(slices.Clone(d.filters), func(f netlink.Filter) bool {
 		if f.Attrs().Parent == side {
 			err = errors.Join(err, d.remove(f))
 		}

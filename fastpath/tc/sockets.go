@@ -30,7 +30,7 @@ type Sockets struct {
 	ids      [2]ebpf.MapID
 	programs socketObjects
 	links    []link.Link
-	// What the maps have. Only this process writes them, so they are read just once in a sweepPeriod.
+	// What the maps have. Only this process writes them, so they are read only by sweeps.
 	due     time.Time
 	servers []fastpath.Server
 	callers map[socketCallerKey]socketCaller
@@ -196,7 +196,7 @@ func (s *Sockets) read() (err error) {
 			return fmt.Errorf("list tasks: %w", err)
 		}
 	}
-	s.due = time.Now().Add(sweepPeriod)
+	s.due = nl.NextSweep(time.Now(), len(s.servers))
 	return nil
 }
 

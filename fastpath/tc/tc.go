@@ -144,15 +144,9 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 			return out, err
 		}
 		known[w.Netns] = true
-		stamp, ok := d.cfg.Notices.At(w.Netns, "")
-		r, was := d.read[w.Netns]
-		if !ok || !was || !now.Before(r.due) || stamp.Since(r.stamp)&(nl.Links|nl.Qdiscs) != 0 {
-			r = reading{stamp: stamp, due: now.Add(sweepPeriod + rand.N(sweepPeriod/2))}
-			err := nl.Do(w.Netns, func() (err error) { r.place, err = look(); return err })
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return out, fmt.Errorf("network %s: fast path: %w", w.Name, err)
-			}
-			d.read[w.Netns] = r
+		r, err := d.reread(w.Netns, now)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return out, fmt.Errorf("network %s: fast path: %w", w.Name, err)
 		}
 		have := fastpath.Network{Netns: w.Netns, Name: w.Name, Absent: r.place.vxlan == 0}
 		if !have.Absent {
@@ -173,44 +167,6 @@ func (d *Dataplane) share() (err error) {
 		d.shared, d.sharedIDs, err = d.cfg.Sockets.share()
 	}
 	return err
-}
-
-// place is what a namespace has to do with the programs.
-type place struct {
-	constants
-	devices []device // the egress link first, then tasks' veths, and the VXLAN device last
-	outPeer int      // index of the host's end of the egress link
-	sysctl  string   // one that isn't as in sysctls
-}
-
-// look reads a namespace; there is no VXLAN device if place.vxlan is 0.
-func look() (p place, err error) {
-	if p.constants, err = readConstants(); err != nil {
-		return p, err
-	}
-	links, err := nl.Dump(netlink.LinkList)
-	if err != nil {
-		return p, fmt.Errorf("list devices: %w", err)
-	}
-	var out, tasks, vx []netlink.Link
-	for _, l := range links {
-		a := l.Attrs()
-		switch v, isVXLAN := l.(*netlink.Vxlan); {
-		case a.Name == reserved.DevVXLAN && isVXLAN:
-			p.vxlan, p.vni, vx = uint32(a.Index), uint32(v.VxlanId), append(vx, l)
-		case a.Name == reserved.DevOut:
-			p.wayOut, p.outPeer, out = uint32(a.Index), a.ParentIndex, append(out, l)
-		case strings.HasPrefix(a.Name, reserved.DevTask):
-			tasks = append(tasks, l)
-		}
-	}
-	for key, value := range sysctls {
-		if v, err := nl.Sysctl(key); err != nil || v != value {
-			p.sysctl = key
-		}
-	}
-	p.devices, err = readFilters(slices.Concat(out, tasks, vx))
-	return p, err
 }
 
 // plan says which programs a network's devices should have.
@@ -291,7 +247,6 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) (err error) {
 		err = d.attachUnderlay(d.underlay)
 		d.obstacles.Store(d.why)
 	case fastpath.Set:
-		delete(d.read, op.Want.Netns)
 		if err = d.apply(op.Want); errors.Is(err, fs.ErrNotExist) && !op.Want.Fast {
 			return nil
 		}
@@ -307,11 +262,15 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) (err error) {
 // apply changes a network's filters. The VXLAN device's program starts the bypass, which needs those
 // of the egress link. So that program is installed last, and removed first.
 func (d *Dataplane) apply(w fastpath.Network) error {
-	var at place
-	if err := nl.Do(w.Netns, func() (err error) { at, err = look(); return err }); err != nil {
+	r, err := d.reread(w.Netns, time.Now())
+	if err != nil {
 		return err
 	}
-	p := d.plan(w, at)
+	p := d.plan(w, r.place)
+	p.devices = slices.Clone(p.devices)
+	if p.fast && p.sysctl != "" { // they send no notice
+		delete(d.read, w.Netns)
+	}
 	name, ps := p.filter(), d.programs(p.constants)
 	defer ps.close()
 	for _, dev := range p.devices {

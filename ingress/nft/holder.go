@@ -140,22 +140,16 @@ func sctpListeners() ([]listener, error) {
 
 // observeHolders reports who has wanted ports, and reserves those that nobody
 // has.
-func (d *Dataplane) observeHolders(want ingress.State, have *ingress.State) error {
-	var ports []ingress.Port
-	for _, o := range want.Objects() {
-		if p, ok := o.(ingress.Port); ok && !want.Lent(p) {
-			ports = append(ports, p)
-		}
-	}
+func (d *Dataplane) observeHolders(ports []ingress.Port, have *ingress.State) error {
 	addrs, err := d.reservable(len(ports))
 	if err != nil {
 		return err
 	}
-	mine := map[string]bool{}
+	mine := make(map[string]bool, len(d.reserved))
 	for _, s := range d.reserved {
 		mine[s.inode] = true
 	}
-	wanted := map[reservation]bool{}
+	wanted := make(map[reservation]bool, len(d.reserved))
 	held := map[string]bool{}                 // inodes
 	all := map[string]map[uint16][]listener{} // by protocol and port
 	for _, p := range ports {
@@ -188,9 +182,8 @@ func (d *Dataplane) observeHolders(want ingress.State, have *ingress.State) erro
 			at = []netip.Addr{p.Addr}
 		}
 		for _, a := range at {
-			if k := (reservation{a, p.Published, p.Protocol}); free && !kept[a] {
+			if k := (reservation{a, p.Published, p.Protocol}); free && !kept[a] && d.reserve(k) {
 				wanted[k] = true
-				d.reserve(k)
 			}
 		}
 	}

@@ -26,12 +26,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -65,6 +63,9 @@ type Dataplane struct {
 	reserved map[reservation]socket
 	names    map[string]string   // of programs by their socket's inode
 	read     map[string]*reading // of namespaces, "" the host's table
+	routes   *reading            // of the host
+	sorted   sortedWant
+	last     observation
 	addrs    hostAddrs
 	// settled has the floating addresses and bound tasks as they were when their connections were last checked.
 	settled map[any]ingress.Object
@@ -75,40 +76,6 @@ type Dataplane struct {
 	prompts    sync.WaitGroup
 	prompting  context.Context
 	endPrompts context.CancelFunc
-}
-
-// reading is what was last read of a namespace's table and routes, and of what.
-type reading struct {
-	stamp nl.Stamp
-	due   time.Time // when it is read again, noticed or not
-	want  ingress.State
-	have  ingress.State
-}
-
-// sweepPeriod is how long what was read counts without a notice.
-const sweepPeriod = 20 * time.Second
-
-// reread calls read, or gives what it gave last while no notice of a kind came,
-// nor of the table, and want is the same. have gets what is there.
-func (d *Dataplane) reread(netns, table string, kinds nl.Kind, want ingress.State, have *ingress.State, read func(have *ingress.State) error) error {
-	name := netns
-	if name == "" {
-		name = d.cfg.HostNetns
-	}
-	stamp, ok := d.cfg.Notices.At(name, table)
-	r, now := d.read[netns], time.Now()
-	if !ok || r == nil || now.After(r.due) || stamp.Since(r.stamp)&kinds != 0 || stamp.Table(r.stamp) || !r.want.Equal(want) {
-		delete(d.read, netns)
-		r = &reading{stamp: stamp, due: now.Add(sweepPeriod + rand.N(sweepPeriod/2)), want: want}
-		if err := read(&r.have); err != nil {
-			return err
-		}
-		if ok {
-			d.read[netns] = r
-		}
-	}
-	r.have.Each(have.Add)
-	return nil
 }
 
 var _ ingress.Dataplane = (*Dataplane)(nil)
@@ -147,27 +114,22 @@ func (d *Dataplane) do(netns string, fn func() error) error {
 
 // Observe implements ingress.Dataplane.
 func (d *Dataplane) Observe(ctx context.Context, want ingress.State) (ingress.State, error) {
-	var have ingress.State
-	d.want = want
-	places := map[string]*ingress.State{"": {}}
-	for _, w := range want.Ways {
-		places[w.Netns] = &ingress.State{}
+	if d.sorted.places == nil || !want.Same(d.want.Set) || !slices.Equal(want.Ways, d.want.Ways) {
+		d.sorted, d.last = sortWant(want), observation{}
 	}
-	want.Each(func(o ingress.Object) {
-		if p := places[ingress.NetnsOf(o)]; p != nil {
-			p.Add(o)
-		}
-	})
+	d.want = want
+	places := d.sorted.places
+	var have observation
 	err := d.do("", func() error { return d.observeHost(want, *places[""], &have) })
 	if err != nil {
-		return have, fmt.Errorf("the host's namespace: %w", err)
+		return ingress.State{}, fmt.Errorf("the host's namespace: %w", err)
 	}
 	maps.DeleteFunc(d.read, func(ns string, _ *reading) bool { return places[ns] == nil })
 	for _, w := range want.Ways {
 		if err := ctx.Err(); err != nil {
-			return have, err
+			return ingress.State{}, err
 		}
-		err := d.reread(w.Netns, ingress.NetnsTable, nl.Links|nl.Addrs|nl.Routes|nl.Policies, *places[w.Netns], &have, func(have *ingress.State) error {
+		err := d.reread(w.Netns, ingress.NetnsTable, *places[w.Netns], &have, func(have *ingress.State) error {
 			return d.do(w.Netns, func() error {
 				return errors.Join(observeNetns(false, w.Netns, want, have), observeNetns(true, w.Netns, want, have))
 			})
@@ -176,19 +138,22 @@ func (d *Dataplane) Observe(ctx context.Context, want ingress.State) (ingress.St
 			continue // and so is all that would be in it
 		}
 		if err != nil {
-			return have, fmt.Errorf("network %s: %w", w.Network, err)
+			return ingress.State{}, fmt.Errorf("network %s: %w", w.Network, err)
 		}
 	}
-	d.checkBound(want, &have)
-	return have, nil
+	d.checkBound(want, &have.live)
+	have.join(want, d.last)
+	d.last = have
+	return have.all, nil
 }
 
 // observeHost reads the host's namespace; here are the objects wanted in it.
-func (d *Dataplane) observeHost(want, here ingress.State, have *ingress.State) error {
-	if err := d.observeHolders(want, have); err != nil {
+func (d *Dataplane) observeHost(want, here ingress.State, seen *observation) error {
+	have := &seen.live
+	if err := d.observeHolders(d.sorted.ports, have); err != nil {
 		return err
 	}
-	if err := observeRoutes(want, have); err != nil {
+	if err := d.rereadRoutes(want, seen); err != nil {
 		return err
 	}
 	for _, w := range want.Ways {
@@ -197,7 +162,7 @@ func (d *Dataplane) observeHost(want, here ingress.State, have *ingress.State) e
 			have.Add(ingress.Localnet{Dev: w.Dev})
 		}
 	}
-	err := d.reread("", d.table, 0, here, have, func(have *ingress.State) error {
+	err := d.reread("", d.table, here, seen, func(have *ingress.State) error {
 		return errors.Join(d.observeTable(false, here, have), d.observeTable(true, here, have))
 	})
 	if err != nil {

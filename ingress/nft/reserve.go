@@ -94,14 +94,14 @@ func bind(k reservation) (int, error) {
 	return fd, nil
 }
 
-// reserve takes a port for us, if it can be had.
-func (d *Dataplane) reserve(k reservation) {
+// reserve takes a port for us, and reports whether we have it.
+func (d *Dataplane) reserve(k reservation) bool {
 	if _, ok := d.reserved[k]; ok || k.protocol == spec.SCTP || len(d.reserved) >= maxReserved {
-		return
+		return ok
 	}
 	fd, err := bind(k)
 	if err != nil {
-		return
+		return false
 	}
 	s := socket{fd: fd}
 	var st unix.Stat_t
@@ -109,6 +109,7 @@ func (d *Dataplane) reserve(k reservation) {
 		s.inode = strconv.FormatUint(st.Ino, 10)
 	}
 	d.reserved[k] = s
+	return true
 }
 
 func (d *Dataplane) release(k reservation) {

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -25,11 +28,17 @@ func addrOf(ip net.IP) netip.Addr {
 
 // ours lists our routes of a table, or of all, of a family.
 func (f fam) ours(table int) ([]netlink.Route, error) {
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, fmt.Errorf("list routes: %w", err)
+	}
+	defer h.Close()
+	_ = h.SetStrictCheck(true) // the kernel selects them, since Linux 4.20
 	rs, err := nl.Dump(func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(f.af(), &netlink.Route{Table: table, Protocol: ingress.RouteProtocol},
+		return h.RouteListFiltered(f.af(), &netlink.Route{Table: table, Protocol: ingress.RouteProtocol},
 			netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
 	})
-	if f.missing(err) {
+	if f.missing(err) || errors.Is(err, unix.ENOENT) { // or no such table
 		return nil, nil
 	}
 	if err != nil {
@@ -122,16 +131,16 @@ func putRoute(o ingress.Route) error {
 	return nil
 }
 
+// delRoute deletes all our routes to an address. Each request takes one of them.
 func delRoute(o ingress.Route) error {
-	rs, err := famOf(o).ours(unix.RT_TABLE_MAIN)
-	if err != nil {
-		return err
-	}
-	for _, r := range rs {
-		if r.Dst != nil && addrOf(r.Dst.IP) == o.Addr {
-			if err := netlink.RouteDel(&r); err != nil && !nl.Absent(err) {
-				return fmt.Errorf("delete route to %s: %w", o.Addr, err)
-			}
+	const most = 100 // the next pass takes the rest
+	for range most {
+		err := netlink.RouteDel(&netlink.Route{Dst: hostNet(o.Addr), Scope: netlink.SCOPE_NOWHERE,
+			Protocol: ingress.RouteProtocol, Table: unix.RT_TABLE_MAIN})
+		if nl.Absent(err) {
+			break
+		} else if err != nil {
+			return fmt.Errorf("delete route to %s: %w", o.Addr, err)
 		}
 	}
 	return nil
@@ -176,6 +185,21 @@ func routeParts(o ingress.Node) int {
 		return 2
 	}
 	return 1
+}
+
+// rerouted reports whether our rules or routes in a network's namespace may have changed between two stamps. Tasks'
+// devices and virtual IPs have nothing to do with them.
+func rerouted(now, before nl.Stamp) bool {
+	events, logged := now.Events(before)
+	return !logged || now.Since(before)&nl.Policies != 0 || slices.ContainsFunc(events, func(e nl.Event) bool {
+		switch {
+		case e.Route != nil:
+			return e.Route.Protocol == ingress.RouteProtocol || e.Replaces && e.Route.Table != unix.RT_TABLE_MAIN
+		case e.Addr != nil:
+			return e.Gone && e.Addr.Label != reserved.LabelVIP && !strings.HasPrefix(e.Addr.Label, reserved.DevTask)
+		}
+		return e.Kind == nl.Links && !strings.HasPrefix(e.Name, reserved.DevTask) && !strings.HasPrefix(e.Name, reserved.DevTemp)
+	})
 }
 
 // observeNodeRoutes reads rules and routes of nodes; Fault tells if one of the

@@ -101,18 +101,35 @@ func (f fam) remove(table string, es ...elem) error {
 	return f.change(table, es, false)
 }
 
-// change tries without looking first, because reading a set costs by its size:
-// one port of a range of thousands would cost as much as all of them.
+// change looks each element up, because reading a set costs by its size. It tries many without looking first. That fails
+// when one is there with another value, or not at all, and the kernel then takes as long as for hundreds of lookups.
 func (f fam) change(table string, es []elem, add bool) error {
+	const few = 16
+	if len(es) > few {
+		t := nft.Begin(f.nft(), table)
+		for _, e := range es {
+			e.change(t, add)
+		}
+		if t.Commit() == nil {
+			return nil
+		}
+	}
 	t := nft.Begin(f.nft(), table)
 	for _, e := range es {
-		e.change(t, add)
+		old, err := nft.Find(f.nft(), table, e.set, e.key)
+		if err != nil {
+			return err
+		}
+		there := len(old) > 0
+		same := there && string(old[0].Val) == string(e.val) && old[0].Chain == e.chain
+		if there && (!add || !same) {
+			e.change(t, false)
+		}
+		if add && !same {
+			e.change(t, true)
+		}
 	}
-	// It fails when an element is there with another value, or not at all.
-	if t.Commit() == nil {
-		return nil
-	}
-	return f.changeSlowly(table, es, add)
+	return t.Commit()
 }
 
 func (e elem) change(t *nft.Tx, add bool) {
@@ -124,33 +141,6 @@ func (e elem) change(t *nft.Tx, add bool) {
 	default:
 		t.AddElems(e.set, x)
 	}
-}
-
-func (f fam) changeSlowly(name string, es []elem, add bool) error {
-	if !add {
-		if t, err := f.table(name); err != nil || t == nil {
-			return err
-		}
-	}
-	t := nft.Begin(f.nft(), name)
-	have := map[string]map[string]elem{}
-	for _, e := range es {
-		if have[e.set] == nil {
-			var err error
-			if have[e.set], err = f.elems(name, e.set); err != nil {
-				return err
-			}
-		}
-		old, there := have[e.set][string(e.key)]
-		same := string(old.val) == string(e.val) && old.chain == e.chain
-		if there && (!add || !same) {
-			e.change(t, false)
-		}
-		if add && (!there || !same) {
-			e.change(t, true)
-		}
-	}
-	return t.Commit()
 }
 
 // delTable deletes a table; one that is absent is no error.

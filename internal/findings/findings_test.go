@@ -35,7 +35,7 @@ var start = time.Unix(1e9, 0)
 
 // replica returns a task that publishes ports, and has some addresses. Networks are separated by ";".
 func replica(addrs string, ports ...spec.Port) (Assigned, []Task) {
-	a := Assigned{Index: 1, Services: []spec.Service{{ID: "s", Ports: ports}}}
+	a := Assigned{Index: 1, Services: spec.NewCatalog([]spec.Service{{ID: "s", Ports: ports}})}
 	t := Task{ID: "t", Service: "s", Status: spec.TaskStatus{State: spec.TaskRunning, At: start.UnixMilli()}}
 	for network := range strings.SplitSeq(addrs, ";") {
 		at := spec.Attachment{Network: network}
@@ -121,7 +121,7 @@ func TestPortsOfRoutes(t *testing.T) {
 		"": "a route leads to port 8000, but the program listens on no port: make it listen on port 8000 of 0.0.0.0",
 	} {
 		a, tasks := replica("10.0.1.5")
-		a.Services[0].Spec.Routes = []spec.Route{{Host: "a.test", Port: 8000}, {Host: "b.test", Port: 8000}}
+		a.Services.Get("s").Spec.Routes = []spec.Route{{Host: "a.test", Port: 8000}, {Host: "b.test", Port: 8000}}
 		if got, _ := firm(&namespace{sockets: sockets}, a, tasks, func(int) {}); got != want {
 			t.Errorf("%s: %q, want %q", sockets, got, want)
 		}
@@ -159,7 +159,7 @@ func TestPauses(t *testing.T) {
 	if n.reads > 35 {
 		t.Errorf("%d reads in ten minutes", n.reads)
 	}
-	a.Index, a.Services = 2, []spec.Service{{ID: "s", Version: 2, Ports: tcp(81)}}
+	a.Index, a.Services = 2, spec.NewCatalog([]spec.Service{{ID: "s", Version: 2, Ports: tcp(81)}})
 	if f := w.Look(n, a, tasks, start.Add(599*time.Second))["t"]; f.GetKind() != Port {
 		t.Errorf("after a wrong port was published: %v", f)
 	}

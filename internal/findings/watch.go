@@ -27,7 +27,7 @@ type Task struct {
 type Assigned struct {
 	Index    uint64 // changes with the lists
 	Networks []spec.Network
-	Services []spec.Service
+	Services *spec.Catalog
 }
 
 const (
@@ -48,7 +48,7 @@ type Watch struct {
 	mu       sync.Mutex
 	index    uint64
 	networks map[string]*spec.Network
-	services map[string]*spec.Service
+	services *spec.Catalog
 	tasks    map[string]*watched
 }
 
@@ -82,7 +82,7 @@ func (w *Watch) Look(r Reader, a Assigned, tasks []Task, now time.Time) map[stri
 			x = &watched{started: time.UnixMilli(min(t.Status.At, now.UnixMilli()))}
 		}
 		s := sight{status: t.Status, networks: len(t.Attachments), ports: len(t.Ports)}
-		if svc := w.services[t.Service]; svc != nil {
+		if svc := w.services.Get(t.Service); svc != nil {
 			s.service = svc.Version
 		}
 		if s != x.seen {
@@ -109,12 +109,9 @@ func (w *Watch) assign(a Assigned) {
 	if w.networks != nil && w.index == a.Index {
 		return
 	}
-	w.index, w.networks, w.services = a.Index, map[string]*spec.Network{}, map[string]*spec.Service{}
+	w.index, w.networks, w.services = a.Index, map[string]*spec.Network{}, a.Services
 	for i, n := range a.Networks {
 		w.networks[n.ID] = &a.Networks[i]
-	}
-	for i := range a.Services {
-		w.services[a.Services[i].ID] = &a.Services[i]
 	}
 }
 
@@ -149,7 +146,7 @@ func (w *Watch) look(r Reader, t *Task, now time.Time) {
 // program tells where a task is expected to listen.
 func (w *Watch) program(t *Task) program {
 	p := program{ports: t.Ports}
-	svc, ingress := w.services[t.Service], ""
+	svc, ingress := w.services.Get(t.Service), ""
 	if svc != nil {
 		p.ports, ingress = slices.Concat(svc.Ports, routePorts(svc.Spec.Routes)), svc.Ingress
 	}

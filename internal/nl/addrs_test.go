@@ -21,7 +21,7 @@ func TestLoAddrs(t *testing.T) {
 			t.Fatalf("%s: %v: %s", line, err, out)
 		}
 	}
-	a := func(s, label string) Addr { return Addr{netip.MustParsePrefix(s), label} }
+	a := func(s, label string) Addr { return Addr{Prefix: netip.MustParsePrefix(s), Label: label} }
 	v4 := []Addr{a("127.0.0.1/8", "lo"), a("10.0.0.2/32", "lo:vip"), a("10.0.0.3/31", "lo"), a("10.0.0.4/32", "lo")}
 	v6 := []Addr{a("::1/128", ""), a("fd00::2/128", "")}
 	for family, want := range map[int][]Addr{unix.AF_INET: v4, unix.AF_INET6: v6, unix.AF_UNSPEC: append(slices.Clone(v4), v6...)} {
@@ -32,7 +32,7 @@ func TestLoAddrs(t *testing.T) {
 		order := func(x, y Addr) int { return x.Addr().Compare(y.Addr()) }
 		slices.SortFunc(got, order)
 		slices.SortFunc(want, order)
-		if !slices.Equal(got, want) {
+		if !slices.EqualFunc(got, want, func(x, y Addr) bool { return x.Prefix == y.Prefix && x.Label == y.Label }) {
 			t.Errorf("family %d: got %v, want %v", family, got, want)
 		}
 	}

@@ -32,7 +32,6 @@ const (
 	Policies      // of routing policy
 	Qdiscs        // and classes and filters
 	Netconf       // forwarding, rp_filter and so on, as far as RTM_NEWNETCONF tells
-	VIPs          // that came, see Listen; those that go are Addrs and Routes
 	kinds    = iota
 )
 
@@ -54,8 +53,7 @@ const AllKinds Kind = 1<<kinds - 1
 //
 // A nil *Notices says of everything that it changed.
 type Notices struct {
-	host  string // name of the namespace that stands for the host's
-	label string // of VIPs
+	host string // name of the namespace that stands for the host's
 
 	mu     sync.Mutex
 	route  *socket
@@ -80,15 +78,14 @@ type space struct {
 	id     int32 // -1: the host's
 	epoch  uint64
 	kinds  [kinds]uint64
-	vip    [4]byte // the newest of VIPs
+	log    journal
 	tables map[string]*tableNotices
 }
 
 // tableNotices counts what happened to one nftables table, of whatever family.
 type tableNotices struct {
-	all   uint64            // anything
-	form  uint64            // the table itself, or that a chain, set, object or flowtable came or went
-	parts map[string]uint64 // rules by "chain NAME", elements by "set NAME"
+	all  uint64 // anything
+	form uint64 // the table itself
 }
 
 type fileID struct{ dev, ino uint64 }
@@ -108,11 +105,9 @@ var routeGroups = []int{
 	unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE, unix.RTNLGRP_IPV6_NETCONF,
 }
 
-// Listen opens the sockets in the host's namespace ("" is this process's own). A new
-// IPv4 address of lo with label vips, all of it, and what the kernel adds with it to
-// table local are of kind VIPs: they are many, and not every reader's.
-func Listen(host, vips string) (*Notices, error) {
-	n := &Notices{host: host, label: vips, buf: make([]byte, 1<<16), names: map[string]*space{}, ids: map[int32]*space{}}
+// Listen opens the sockets in the host's namespace ("" is this process's own).
+func Listen(host string) (*Notices, error) {
+	n := &Notices{host: host, buf: make([]byte, 1<<16), names: map[string]*space{}, ids: map[int32]*space{}}
 	err := Do(host, func() error {
 		var err error
 		if n.route, err = listen(unix.NETLINK_ROUTE, routeGroups); err != nil {
@@ -177,16 +172,33 @@ type Stamp struct {
 	file        fileID
 	lost, epoch uint64
 	kinds       [kinds]uint64
+	tableName   string
 	table       uint64
-	form        uint64
-	parts       map[string]uint64
+	log         journal
 	others      uint64
 }
 
 // At takes a stamp of a namespace by its name ("" the host's), and of an
 // nftables table in it, of whatever family ("": of none). ok is false where
 // nothing can be known: then everything is to be read every time.
-func (n *Notices) At(netns, table string) (s Stamp, ok bool) {
+func (n *Notices) At(netns, table string) (s Stamp, ok bool) { return n.stamp(netns, table, true) }
+
+// Hear takes in the notices that have come.
+func (n *Notices) Hear() {
+	if n == nil {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.closed {
+		n.drain()
+	}
+}
+
+// Heard is At for a reader of many namespaces, which calls Hear once before.
+func (n *Notices) Heard(netns, table string) (s Stamp, ok bool) { return n.stamp(netns, table, false) }
+
+func (n *Notices) stamp(netns, table string, drain bool) (s Stamp, ok bool) {
 	if n == nil {
 		return Stamp{}, false
 	}
@@ -199,8 +211,10 @@ func (n *Notices) At(netns, table string) (s Stamp, ok bool) {
 	if err != nil {
 		return Stamp{}, false
 	}
-	n.drain()
-	s = Stamp{file: sp.file, lost: n.lost, epoch: sp.epoch, kinds: sp.kinds}
+	if drain {
+		n.drain()
+	}
+	s = Stamp{file: sp.file, lost: n.lost, epoch: sp.epoch, kinds: sp.kinds, tableName: table, log: sp.log}
 	for name, t := range sp.tables {
 		if name != table {
 			s.others += t.form
@@ -208,7 +222,7 @@ func (n *Notices) At(netns, table string) (s Stamp, ok bool) {
 	}
 	if table != "" {
 		if t := sp.tables[table]; t != nil {
-			s.table, s.form, s.parts = t.all, t.form, maps.Clone(t.parts)
+			s.table = t.all
 		}
 	}
 	return s, true
@@ -231,23 +245,8 @@ func (s Stamp) Since(before Stamp) Kind {
 // Table tells whether anything of the stamps' table changed.
 func (s Stamp) Table(before Stamp) bool { return !s.comparable(before) || s.table != before.table }
 
-// Others tells whether a table other than the stamps' came, went, or got other
-// chains or sets.
+// Others tells whether a table other than the stamps' came, went, or changed its flags.
 func (s Stamp) Others(before Stamp) bool { return !s.comparable(before) || s.others != before.others }
-
-// TableForm tells whether the stamps' table itself changed, or any chain or set came
-// or went, or nothing more exact is known.
-func (s Stamp) TableForm(before Stamp) bool { return !s.comparable(before) || s.form != before.form }
-
-// Rules tells whether the rules of a chain of the stamps' table changed.
-func (s Stamp) Rules(before Stamp, chain string) bool { return s.part(before, "chain "+chain) }
-
-// Elems tells whether the elements of a set of the stamps' table changed.
-func (s Stamp) Elems(before Stamp, set string) bool { return s.part(before, "set "+set) }
-
-func (s Stamp) part(before Stamp, name string) bool {
-	return !s.comparable(before) || s.parts[name] != before.parts[name]
-}
 
 func (s Stamp) comparable(before Stamp) bool {
 	return before.epoch != 0 && s.file == before.file && s.lost == before.lost && s.epoch == before.epoch
@@ -337,7 +336,7 @@ func (n *Notices) drain() {
 	n.take(n.nft.fd, n.nftNotice)
 }
 
-func (n *Notices) take(fd int, notice func(*space, uint16, []byte)) {
+func (n *Notices) take(fd int, notice func(sp *space, typ, flags uint16, body []byte)) {
 	var oob [128]byte
 	for {
 		size, oobn, flags, _, err := unix.Recvmsg(fd, n.buf, oob[:], unix.MSG_DONTWAIT)
@@ -365,7 +364,7 @@ func (n *Notices) take(fd int, notice func(*space, uint16, []byte)) {
 			if l < unix.SizeofNlMsghdr || l > len(b) {
 				break
 			}
-			notice(sp, binary.NativeEndian.Uint16(b[4:]), b[unix.SizeofNlMsghdr:l])
+			notice(sp, binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint16(b[6:]), b[unix.SizeofNlMsghdr:l])
 			b = b[min(len(b), (l+3)&^3):]
 		}
 	}
@@ -385,7 +384,7 @@ func nsid(oob []byte) int32 {
 	return -1
 }
 
-func (n *Notices) routeNotice(sp *space, typ uint16, body []byte) {
+func (n *Notices) routeNotice(sp *space, typ, flags uint16, body []byte) {
 	var k Kind
 	switch typ {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
@@ -405,8 +404,8 @@ func (n *Notices) routeNotice(sp *space, typ uint16, body []byte) {
 	default:
 		return
 	}
-	if sp.id != -1 && n.ofVIP(sp, typ, body) {
-		k = VIPs
+	if k&Logged != 0 && (sp.id != -1 || k != Routes) {
+		sp.log.add(routeEvent(k, typ, flags, body))
 	}
 	sp.kinds[bits.TrailingZeros8(uint8(k))]++
 	// The host's own routes and neighbours are the host's affair.
@@ -416,52 +415,24 @@ func (n *Notices) routeNotice(sp *space, typ uint16, body []byte) {
 	}
 }
 
-// ofVIP tells whether a notice is of a VIP that came. The kernel tells of an address
-// before it adds to table local what comes with it (__inet_insert_ifa in
-// net/ipv4/devinet.c). The messages are ifaddrmsg (rtnetlink(7)) with its label in
-// attribute 3, and rtmsg with its destination in attribute 1.
-func (n *Notices) ofVIP(sp *space, typ uint16, body []byte) bool {
-	const lo, host, whole = 1, unix.RT_SCOPE_HOST, 32
-	switch {
-	case typ == unix.RTM_NEWADDR && len(body) >= unix.SizeofIfAddrmsg && n.label != "":
-		if body[0] != unix.AF_INET || body[1] != whole || body[3] != host || binary.NativeEndian.Uint32(body[4:]) != lo ||
-			attr(body[unix.SizeofIfAddrmsg:], unix.IFA_LABEL) != n.label {
-			return false
-		}
-		return copy(sp.vip[:], attrBytes(body[unix.SizeofIfAddrmsg:], unix.IFA_LOCAL)) == len(sp.vip)
-	case typ == unix.RTM_NEWROUTE && len(body) >= unix.SizeofRtMsg:
-		return body[0] == unix.AF_INET && body[1] == whole && body[4] == unix.RT_TABLE_LOCAL && body[5] == unix.RTPROT_KERNEL && body[6] == host &&
-			body[7] == unix.RTN_LOCAL && sp.vip != [4]byte{} && string(attrBytes(body[unix.SizeofRtMsg:], unix.RTA_DST)) == string(sp.vip[:])
-	}
-	return false
-}
-
-// nftNotice reads the table, and the chain or set, that a notice is of. In all
-// messages of nf_tables but for the generation's, attribute 1 is the table's
-// name; 2 is a rule's chain and an element's set (linux/netfilter/nf_tables.h).
-func (n *Notices) nftNotice(sp *space, typ uint16, body []byte) {
+// nftNotice counts a notice of nf_tables for its table.
+func (n *Notices) nftNotice(sp *space, typ, _ uint16, body []byte) {
 	if typ>>8 != unix.NFNL_SUBSYS_NFTABLES || typ&0xff == unix.NFT_MSG_NEWGEN || len(body) < 4 {
 		return
 	}
-	table, part := attr(body[4:], 1), ""
-	switch typ & 0xff {
-	case unix.NFT_MSG_NEWRULE, unix.NFT_MSG_DELRULE:
-		part = "chain " + attr(body[4:], 2)
-	case unix.NFT_MSG_NEWSETELEM, unix.NFT_MSG_DELSETELEM:
-		part = "set " + attr(body[4:], 2)
-	}
+	e := nftEvent(typ&0xff, body[4:])
+	table := e.Table
 	t := sp.tables[table]
 	if t == nil {
-		t = &tableNotices{parts: map[string]uint64{}}
+		t = &tableNotices{}
 		sp.tables[table] = t
 	}
 	t.all++
-	switch {
-	case part == "" || len(t.parts) >= 1<<16:
+	if e.Chain == "" && e.Set == "" {
 		t.form++
-		clear(t.parts)
-	default:
-		t.parts[part]++
+	}
+	if !strings.HasPrefix(e.Set, "__") { // a rule's own set comes and goes with the rule
+		sp.log.add(e)
 	}
 	if sp.id != -1 || strings.HasPrefix(table, "shoal") {
 		n.stirred(Change{sp.name, table}, false)
@@ -580,11 +551,7 @@ func (n *Notices) listen(ctx context.Context, s *socket) error {
 	defer context.AfterFunc(ctx, func() { _ = s.f.SetReadDeadline(time.Unix(1, 0)) })()
 	_ = s.f.SetReadDeadline(time.Time{})
 	err = rc.Read(func(uintptr) bool {
-		n.mu.Lock()
-		if !n.closed {
-			n.drain()
-		}
-		n.mu.Unlock()
+		n.Hear()
 		return ctx.Err() != nil
 	})
 	runtime.KeepAlive(s)

@@ -2,6 +2,7 @@ package nl
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"os"
 	"os/exec"
@@ -32,7 +33,7 @@ func testSpace(t *testing.T) string {
 // for another namespace.
 func TestNotices(t *testing.T) {
 	host, ns := testSpace(t), testSpace(t)
-	n, err := Listen(host, "lo:vip")
+	n, err := Listen(host)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,9 +84,7 @@ func TestNotices(t *testing.T) {
 		{"ip -n NS addr add 192.0.2.1/24 dev d0", what{kinds: Addrs | Routes}}, // the connected one
 		{"ip -n NS route add 198.51.100.0/24 via 192.0.2.2", what{kinds: Routes}},
 		{"ip -n NS route add unreachable 198.51.101.0/24 table 77", what{kinds: Routes}},
-		{"ip -n NS addr add 192.0.2.9/32 dev lo scope host label lo:vip", what{kinds: VIPs}}, // with its entry in table local
-		{"ip -n NS addr add 192.0.2.10/32 dev lo scope host label lo:other", what{kinds: Addrs | Routes}},
-		{"ip -n NS addr add 192.0.2.11/32 dev lo label lo:vip", what{kinds: Addrs | Routes}}, // of another scope
+		{"ip -n NS addr add 192.0.2.9/32 dev lo scope host label lo:vip", what{kinds: Addrs | Routes}}, // with its entry in table local
 		{"ip -n NS route del local 192.0.2.9 dev lo table local", what{kinds: Routes}},
 		{"ip -n NS route add local 192.0.2.12 dev lo table local proto kernel scope host", what{kinds: Routes}},
 		{"ip -n NS addr del 192.0.2.9/32 dev lo label lo:vip", what{kinds: Addrs}}, // its entry was gone
@@ -94,9 +93,9 @@ func TestNotices(t *testing.T) {
 		{"ip -n NS link set d0 mtu 1400", what{kinds: Links}},
 		{"ip -n NS link set d0 alias 'shoal x'", what{kinds: Links}},
 		{"ip netns exec NS sysctl -qw net.ipv4.conf.d0.forwarding=1", what{kinds: Netconf}},
-		{nft("add element inet shoal-t a { 10.0.0.1 }"), what{table: true, set: "a"}},
+		{nft("add element inet shoal-t a { 10.0.0.1 }"), what{table: true, set: "a0a000001"}},
 		{nft("add rule inet shoal-t c accept"), what{table: true, chain: "c"}},
-		{nft("add chain inet shoal-t e"), what{table: true, form: true}},
+		{nft("add chain inet shoal-t e"), what{table: true, chain: "e"}},
 		{nft("add table inet shoal-t { flags dormant ; }"), what{table: true, form: true}},
 		{nft("add rule inet other c accept"), what{}},
 		{nft("flush ruleset"), what{table: true, form: true}},
@@ -105,18 +104,22 @@ func TestNotices(t *testing.T) {
 		before := at(ns)
 		run(c.do)
 		s := at(ns)
-		got := what{s.Since(before), s.Table(before), s.TableForm(before), "", ""}
-		for _, x := range []string{"c", "d"} {
-			if s.Rules(before, x) {
-				got.chain += x
+		got := what{kinds: s.Since(before), table: s.Table(before)}
+		events, logged := s.Events(before)
+		if !logged {
+			t.Errorf("%s: no events", c.do)
+		}
+		var kinds Kind
+		for _, e := range events {
+			if kinds |= e.Kind; e.Table == "shoal-t" {
+				got.form = got.form || e.Chain == "" && e.Set == ""
+				got.chain, got.set = got.chain+e.Chain, got.set+e.Set+hex.EncodeToString(e.Key)
 			}
 		}
-		for _, x := range []string{"a", "b"} {
-			if s.Elems(before, x) {
-				got.set += x
-			}
+		if kinds != got.kinds&Logged {
+			t.Errorf("%s: events of kinds %b, notices of %b", c.do, kinds, got.kinds)
 		}
-		if c.want.form { // says nothing of the parts
+		if c.want.form { // and of what was in the table
 			got.chain, got.set = "", ""
 		}
 		// A device that is changed has its qdiscs and settings told of as well.
@@ -172,7 +175,7 @@ func TestNotices(t *testing.T) {
 // changed.
 func TestNoticesLost(t *testing.T) {
 	ns := testSpace(t)
-	n, err := Listen(ns, "")
+	n, err := Listen(ns)
 	if err != nil {
 		t.Fatal(err)
 	}

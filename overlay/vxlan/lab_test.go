@@ -118,7 +118,7 @@ func netnsLike(prefix string) []string {
 }
 
 func (m *machine) dataplane() *Dataplane {
-	n, err := nl.Listen(m.ns, overlay.VIPLabel)
+	n, err := nl.Listen(m.ns)
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -50,6 +50,8 @@ type wants struct {
 	foreign bool                    // another program has it (overlay.Sandbox)
 	noLo6   bool                    // see overlay.Sandbox
 	v6      bool                    // some of it is IPv6
+	subnets []netip.Prefix          // of a network
+	onLo    []netip.Addr            // addresses of lo
 	devs    map[string]bool         // see names
 	set     map[overlay.Object]bool // objects, once asked for; see same
 }
@@ -89,6 +91,7 @@ func (d *Dataplane) Observe(ctx context.Context, want overlay.State) (overlay.St
 	places := d.group(want)
 	snaps := map[string]*snap{}
 	now := time.Now()
+	d.cfg.Notices.Hear()
 	for ns, w := range places {
 		if err := ctx.Err(); err != nil {
 			return overlay.State{}, err
@@ -121,6 +124,13 @@ func (d *Dataplane) Observe(ctx context.Context, want overlay.State) (overlay.St
 	if err := d.observeUnwanted(&rest, places); err != nil {
 		return overlay.State{}, err
 	}
+	d.far = d.far.Clone() // which keeps it quick to copy
+	if !anew {
+		for range d.far.BulkChanges(last.have.Set) {
+			anew = true
+			break
+		}
+	}
 	if !anew && rest.Alike(last.rest) {
 		d.seen = last
 		return last.have, nil
@@ -133,6 +143,7 @@ func (d *Dataplane) Observe(ctx context.Context, want overlay.State) (overlay.St
 	}
 	d.observeDevices(&have, want, snaps)
 	rest.Each(have.Add)
+	have.CopyBulk(d.far.Set)
 	d.seen = &seen{want, have, rest}
 	return have, nil
 }
@@ -144,7 +155,7 @@ func (d *Dataplane) group(want overlay.State) map[string]*wants {
 		return d.grouped.places
 	}
 	places := map[string]*wants{"": {}}
-	want.Each(func(o overlay.Object) {
+	want.Few().Each(func(o overlay.Object) {
 		ns, _ := overlay.Place(o)
 		w := places[ns]
 		if w == nil {
@@ -158,7 +169,11 @@ func (d *Dataplane) group(want overlay.State) map[string]*wants {
 		case overlay.Sandbox:
 			w.task, w.foreign, w.noLo6 = o.Task, o.Foreign, o.NoLoopback6
 		case overlay.Addr:
-			w.v6 = w.v6 || o.Prefix.Addr().Is6()
+			if w.v6 = w.v6 || o.Prefix.Addr().Is6(); o.Dev == "lo" {
+				w.onLo = append(w.onLo, o.Prefix.Addr())
+			}
+		case overlay.Filter:
+			w.subnets = overlay.ParsePrefixes(o.Subnets)
 		case overlay.Route:
 			w.v6 = w.v6 || o.Dst.Addr().Is6()
 		}
@@ -361,32 +376,31 @@ func prefixOf(r netlink.Route) netip.Prefix {
 }
 
 func reportRoutes(have *overlay.State, w *wants, p *place) {
-	for _, list := range p.routes {
-		for _, r := range list {
-			o := overlay.Route{Netns: w.ns, Dst: prefixOf(r), Metric: r.Priority, Onlink: r.Flags&int(netlink.FLAG_ONLINK) != 0, MTU: r.MTU}
-			if r.MTU != 0 && !r.MTULock {
-				o.MTU = -1
-			}
-			switch r.Type {
-			case unix.RTN_UNICAST:
-				o.Dev = p.name(r.LinkIndex)
-			case unix.RTN_UNREACHABLE: // IPv6 says "dev lo" here
-				o.Type = "unreachable"
-			default:
-				o.Type = fmt.Sprintf("type-%d", r.Type)
-			}
-			if len(r.MultiPath) > 0 {
-				o.Type = "multipath"
-			}
-			if r.Gw != nil {
-				o.Via = addrOf(r.Gw)
-			}
-			if r.Src != nil {
-				o.Src = addrOf(r.Src)
-			}
-			have.Add(o)
+	for i := range p.routes {
+		if r := &p.routes[i].RouteFields; isOurs(r) && (w.v6 || r.Dst.Addr().Is4()) {
+			have.Add(routeObject(w.ns, p.name(r.Dev), r))
 		}
 	}
+}
+
+// routeObject describes a route of ours. dev is the name of its device.
+func routeObject(netns, dev string, r *nl.RouteFields) overlay.Route {
+	o := overlay.Route{Netns: netns, Dst: r.Dst, Metric: r.Metric, Via: r.Via, Src: r.Src, Onlink: r.Onlink, MTU: r.MTU}
+	if r.MTU != 0 && !r.MTULocked {
+		o.MTU = -1
+	}
+	switch r.Type {
+	case unix.RTN_UNICAST:
+		o.Dev = dev
+	case unix.RTN_UNREACHABLE: // IPv6 says "dev lo" here
+		o.Type = "unreachable"
+	default:
+		o.Type = fmt.Sprintf("type-%d", r.Type)
+	}
+	if r.Multipath {
+		o.Type = "multipath"
+	}
+	return o
 }
 
 // oursLink tells whether a device is marked as ours. lo, which marks a
@@ -408,7 +422,7 @@ func (d *Dataplane) observeDevices(have *overlay.State, want overlay.State, snap
 	byHostDev := map[string]overlay.Egress{} // wanted
 	ports := map[[2]string]overlay.Port{}    // wanted
 	var ovns []overlay.Namespace
-	want.Each(func(o overlay.Object) {
+	want.Few().Each(func(o overlay.Object) {
 		switch o := o.(type) {
 		case overlay.Namespace:
 			ovns = append(ovns, o)

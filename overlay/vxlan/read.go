@@ -1,10 +1,10 @@
 package vxlan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"slices"
@@ -26,7 +26,7 @@ type place struct {
 	due    time.Time           // when all is read again, noticed or not
 	valid  bool                // stamps mean something
 	again  nl.Kind             // to be read whatever the stamps say
-	vips   bool                // some have come since addresses were read, see readRoute
+	named  map[string]bool     // devices to be read whatever the stamps say
 	fresh  bool                // some of it was read just now, or of settings is another than before
 	told   struct {            // what was made of it last; see report
 		of      *wants
@@ -37,7 +37,9 @@ type place struct {
 	ours   bool // neighs and routes were read at all
 	neighs [][]netlink.Neigh
 	fdb    []netlink.Neigh
-	routes [][]netlink.Route
+	routes []nl.Route // of all tables, but for those of far and of virtual IPs
+	far    farRoutes
+	vips   int // how many there were; addrs has only those without their route
 	// linked are the addresses whose connected route is there.
 	linked map[overlay.Addr]bool
 
@@ -57,9 +59,7 @@ type place struct {
 	lacking map[netip.Addr]time.Time // IPv6 addresses without their entry there, since when
 	ruled   []int                    // families that have rules
 	qdiscs  []netlink.Qdisc
-	others  []netlink.Route             // but ours of the main table
-	local   map[netip.Addr]map[int]bool // entries of table local, by device
-	alien   []nft.TableName             // nftables tables that are not Shoal's
+	alien   []nft.TableName // nftables tables that are not Shoal's
 	odd     oddities
 	// Of the host's namespace only.
 	unforwarded []string
@@ -75,6 +75,7 @@ type place struct {
 func (d *Dataplane) forgetPlace(ns string) {
 	if p := d.places[ns]; p != nil {
 		p.closeFiles()
+		p.far.replace(&d.far, ns, nil)
 		delete(d.places, ns)
 	}
 }
@@ -90,22 +91,24 @@ func (p *place) closeFiles() {
 // an IPv6 address that was added some time later, by a workqueue
 // (addrconf_dad_work in net/ipv6/addrconf.c).
 func (d *Dataplane) readAgain(o overlay.Object) {
-	again := func(ns string, k nl.Kind) {
+	again := func(ns, dev string) {
 		if p := d.places[ns]; p != nil {
-			p.again |= k
+			p.named[dev] = true
 		}
 	}
 	if a, ok := o.(overlay.Addr); ok {
-		again(a.Netns, nl.Addrs)
+		again(a.Netns, a.Dev)
 	}
 	for _, dev := range overlay.Devices(o) {
-		again(dev[0], nl.Links)
+		again(dev[0], dev[1])
 	}
 }
 
-// sweepPeriod is how long what was read counts without a notice, plus up to half
-// of it, so that not all namespaces are read in one pass.
+// sweepPeriod is how long what was read of the host's routes counts without a notice.
 const sweepPeriod = 20 * time.Second
+
+// placeCost is how many routes take as long to read as a task's namespace.
+const placeCost = 200
 
 // tables are the nftables tables that are read in a namespace.
 func (d *Dataplane) tables(w *wants) []string {
@@ -122,34 +125,47 @@ func (d *Dataplane) tables(w *wants) []string {
 func (d *Dataplane) read(w *wants, now time.Time) (*place, error) {
 	p := d.places[w.ns]
 	if p == nil {
-		p = &place{holds: map[overlay.Sysctl]bool{}, files: map[string]*os.File{}, linked: map[overlay.Addr]bool{}}
+		p = &place{holds: map[overlay.Sysctl]bool{}, files: map[string]*os.File{}, linked: map[overlay.Addr]bool{},
+			named: map[string]bool{}}
 		d.places[w.ns] = p
 	}
 	changed, tables := nl.AllKinds, map[string]bool{}
 	stamps, valid, alien := map[string]nl.Stamp{}, true, false
+	var events []nl.Event
+	logged := false
 	for _, t := range d.tables(w) {
-		s, ok := d.cfg.Notices.At(d.real(w.ns), t)
+		s, ok := d.cfg.Notices.Heard(d.real(w.ns), t)
 		stamps[t], valid = s, valid && ok
 		alien = alien || !ok || !p.valid || !now.Before(p.due) || s.Others(p.stamps[t])
 		tables[t] = true
 		if ok && p.valid && now.Before(p.due) {
 			changed = s.Since(p.stamps[t])
 			tables[t] = s.Table(p.stamps[t])
+			events, logged = s.Events(p.stamps[t])
 		}
 	}
-	if changed == nl.AllKinds {
-		p.due = now.Add(sweepPeriod + rand.N(sweepPeriod/2))
+	sweep := changed == nl.AllKinds && !logged
+	if sweep {
 		p.closeFiles() // the name may be another namespace's by now
 	}
 	p.valid, p.fresh = false, false // until all has gone well
-	changed |= p.again
-	p.again = 0
 	ours := w.network != "" || w.task != ""
 	if ours && !p.ours || w.v6 && !p.v6 {
-		changed |= nl.Routes | nl.Neighs | nl.Policies
+		p.again |= nl.Routes | nl.Neighs | nl.Policies
 	}
-	if err := d.readRoute(w, p, changed, ours); err != nil {
+	var only *devices
+	if logged && p.again == 0 && w.network != "" {
+		only = p.follow(&d.far, w, events)
+	}
+	if changed |= p.again; len(p.named) > 0 {
+		changed |= nl.Links
+	}
+	err := d.readRoute(w, p, changed, only, stamps[overlay.FilterTable])
+	if clear(p.named); err != nil {
 		return nil, err
+	}
+	if sweep {
+		p.due = nl.NextSweep(now, p.vips+len(p.far.keys)+placeCost*len(d.places))
 	}
 	if err := d.readInside(w, p, tables, alien && ours && !w.foreign, changed); err != nil {
 		return nil, err
@@ -159,25 +175,18 @@ func (d *Dataplane) read(w *wants, now time.Time) (*place, error) {
 }
 
 // readRoute reads what rtnetlink tells. What goes with a device goes without a
-// notice of its own, and so do routes with their source address.
-func (d *Dataplane) readRoute(w *wants, p *place, changed nl.Kind, ours bool) error {
-	where := w.ns
-	if where == "" {
-		where = "the host"
-	}
+// notice of its own, and so do routes with their source address. If only isn't nil, links, addresses and routes are
+// read of these devices alone. stamp is from before the reading.
+func (d *Dataplane) readRoute(w *wants, p *place, changed nl.Kind, only *devices, stamp nl.Stamp) error {
+	where, ours := cmp.Or(w.ns, "the host"), w.network != "" || w.task != ""
+	p.again = 0
 	if changed&nl.Links != 0 {
 		changed |= nl.Addrs | nl.Neighs
 	}
-	// VIPs that come are package vip's. Nothing is read for them, but neither addresses
-	// nor routes without the other: what the kernel adds with an address is known by it.
-	p.vips = p.vips || changed&nl.VIPs != 0
-	if p.vips && changed&nl.Routes != 0 {
-		changed |= nl.Addrs
-	}
-	if changed&nl.Addrs != 0 {
-		changed |= nl.Routes
-	}
-	if changed&nl.Routes != 0 {
+	if only != nil && !only.changed {
+		changed &^= nl.Addrs | nl.Routes // of other nodes' endpoints, or of virtual IPs
+	} else if changed&(nl.Addrs|nl.Routes) != 0 {
+		changed |= nl.Addrs | nl.Routes
 		clear(p.linked)
 	}
 	var links []overlay.Addr // to be looked up
@@ -197,21 +206,13 @@ func (d *Dataplane) readRoute(w *wants, p *place, changed nl.Kind, ours bool) er
 		return err
 	}
 	defer s.h.Close()
-	if changed&nl.Links != 0 {
-		list, err := nl.Dump(s.h.LinkList)
-		if err != nil {
-			return fmt.Errorf("list devices of %s: %w", where, err)
-		}
-		p.links, p.byIndex = map[string]netlink.Link{}, map[int]netlink.Link{}
-		for _, l := range list {
-			p.links[l.Attrs().Name], p.byIndex[l.Attrs().Index] = l, l
-		}
+	if only != nil {
+		err = d.readDevices(w, p, s, only)
+	} else {
+		err = d.readAll(w, p, s, changed, stamp)
 	}
-	if changed&nl.Addrs != 0 {
-		if p.addrs, err = nl.Dump(func() ([]netlink.Addr, error) { return s.h.AddrList(nil, unix.AF_UNSPEC) }); err != nil {
-			return fmt.Errorf("list addresses of %s: %w", where, err)
-		}
-		p.vips = false
+	if err != nil {
+		return fmt.Errorf("%s: %w", where, err)
 	}
 	for _, a := range links {
 		if p.linked[a], err = s.connected(a, p.link(a.Dev)); err != nil {
@@ -242,18 +243,6 @@ func (d *Dataplane) readRoute(w *wants, p *place, changed nl.Kind, ours bool) er
 			if p.fdb, err = nl.Dump(func() ([]netlink.Neigh, error) { return s.h.NeighList(vx.Attrs().Index, unix.AF_BRIDGE) }); err != nil {
 				return fmt.Errorf("list the forwarding entries of %s: %w", where, err)
 			}
-		}
-	}
-	if changed&nl.Routes != 0 {
-		p.routes = nil
-		for _, f := range families {
-			list, err := nl.Dump(func() ([]netlink.Route, error) {
-				return s.h.RouteListFiltered(f, &netlink.Route{Protocol: overlay.RouteProtocol}, netlink.RT_FILTER_PROTOCOL)
-			})
-			if err != nil {
-				return fmt.Errorf("list routes of %s: %w", where, err)
-			}
-			p.routes = append(p.routes, list)
 		}
 	}
 	p.v6 = w.v6

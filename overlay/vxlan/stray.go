@@ -78,7 +78,6 @@ func (d *Dataplane) readStrays(w *wants, p *place, s *space, changed nl.Kind) er
 	if w.foreign {
 		return nil // it may have the routes of a whole Internet
 	}
-	inside := w.network != "" || w.task != ""
 	if changed&nl.Policies != 0 {
 		p.rules, p.ruled = nil, nil
 		for _, f := range []int{unix.AF_INET, unix.AF_INET6} {
@@ -107,33 +106,6 @@ func (d *Dataplane) readStrays(w *wants, p *place, s *space, changed nl.Kind) er
 			})
 		}
 		p.qdiscs = list
-	}
-	if inside && changed&nl.Routes != 0 {
-		p.others, p.local = nil, map[netip.Addr]map[int]bool{}
-		for _, f := range []int{unix.AF_INET, unix.AF_INET6} {
-			list, err := nl.Dump(func() ([]netlink.Route, error) {
-				return s.h.RouteListFiltered(f, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
-			})
-			if f == unix.AF_INET6 && (errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP)) {
-				continue
-			}
-			if err != nil {
-				return fmt.Errorf("list routes: %w", err)
-			}
-			for _, r := range list {
-				r.Family = f
-				if r.Table == unix.RT_TABLE_LOCAL && r.Type == unix.RTN_LOCAL {
-					a := prefixOf(r).Addr()
-					if p.local[a] == nil {
-						p.local[a] = map[int]bool{}
-					}
-					p.local[a][r.LinkIndex] = true
-				}
-				if !(r.Table == unix.RT_TABLE_MAIN && r.Protocol == overlay.RouteProtocol) {
-					p.others = append(p.others, r)
-				}
-			}
-		}
 	}
 	return nil
 }
@@ -258,21 +230,21 @@ func version(family int) int {
 // address should have. What the kernel adds with an address is known by that.
 func (p *place) oddRoutes(w *wants) {
 	addrs := index(p.addrs)
-	for _, r := range p.others {
-		if w.network != "" && r.Protocol == ingressProtocol && r.Table&^0xffff == ingressTables || p.kernels(r, addrs) {
+	local := localRoutes{}
+	for _, r := range p.routes {
+		if r.Table == unix.RT_TABLE_LOCAL && r.Type == unix.RTN_LOCAL {
+			local[r.Dst.Addr()] = append(local[r.Dst.Addr()], r.Dev)
+		}
+		if isOurs(&r.RouteFields) || w.network != "" && isIngress(&r.RouteFields) || p.kernels(r, addrs) {
 			continue
 		}
 		typ := ""
 		if r.Type != unix.RTN_UNICAST {
 			typ = fmt.Sprintf(", type %d", r.Type)
 		}
-		p.odd.add(w.ns, "route", fmt.Sprintf("%s via %v dev %s table %d protocol %d metric %d%s", prefixOf(r), r.Gw, p.name(r.LinkIndex), r.Table, r.Protocol, r.Priority, typ),
-			func(_ *Dataplane, s *space) error {
-				if r.Dst == nil {
-					r.Dst = ipNet(prefixOf(r))
-				}
-				return s.h.RouteDel(&r)
-			})
+		what := fmt.Sprintf("%s via %v dev %s table %d protocol %d metric %d%s",
+			r.Dst, net.IP(r.Via.AsSlice()), p.name(r.Dev), r.Table, r.Protocol, r.Metric, typ)
+		p.odd.add(w.ns, "route", what, func(d *Dataplane, _ *space) error { return d.do(w.ns, r.Delete) })
 	}
 	now, lacking := time.Now(), map[netip.Addr]time.Time{}
 	defer func() { p.lacking = lacking }()
@@ -287,7 +259,7 @@ func (p *place) oddRoutes(w *wants) {
 		if a.Is4() && a.IsLoopback() {
 			dsts = append(dsts, loopback.Masked())
 		}
-		if !slices.ContainsFunc(dsts, func(dst netip.Prefix) bool { return !p.hasLocal(dst.Addr(), x.LinkIndex) }) {
+		if !slices.ContainsFunc(dsts, func(dst netip.Prefix) bool { return !local.has(dst.Addr(), x.LinkIndex) }) {
 			continue
 		}
 		if a.Is6() {
@@ -352,14 +324,16 @@ func (p *place) needOnLoopback(w *wants, lo netlink.Link, want netip.Prefix) {
 // settle6 is for how long an IPv6 address may be without its entry in table local.
 const settle6 = time.Second
 
-// hasLocal tells whether table local has an address. Of IPv6 the device is lo in
+// localRoutes has the devices of the entries of table local.
+type localRoutes map[netip.Addr][]int
+
+// has tells whether table local has an address. Of IPv6 the device is lo in
 // some kernels.
-func (p *place) hasLocal(a netip.Addr, dev int) bool {
-	return p.local[a][dev] || a.Is6() && !a.IsLinkLocalUnicast() && len(p.local[a]) > 0
+func (l localRoutes) has(a netip.Addr, dev int) bool {
+	return slices.Contains(l[a], dev) || a.Is6() && !a.IsLinkLocalUnicast() && len(l[a]) > 0
 }
 
-// addrIndex finds addresses by themselves and by their networks: there may be
-// thousands, of VIPs.
+// addrIndex finds addresses by themselves and by their networks.
 type addrIndex struct {
 	by   map[netip.Addr][]netlink.Addr
 	nets map[netip.Prefix][]netlink.Addr
@@ -377,8 +351,8 @@ func index(addrs []netlink.Addr) addrIndex {
 }
 
 // near are the addresses that a route of the kernel's may come from.
-func (x addrIndex) near(r netlink.Route) []netlink.Addr {
-	dst := prefixOf(r)
+func (x addrIndex) near(r nl.Route) []netlink.Addr {
+	dst := r.Dst
 	switch {
 	case r.Table == unix.RT_TABLE_MAIN:
 		return x.nets[dst]
@@ -397,12 +371,12 @@ func (x addrIndex) near(r netlink.Route) []netlink.Addr {
 }
 
 // kernels tells whether a route is one that the kernel makes by itself.
-func (p *place) kernels(r netlink.Route, addrs addrIndex) bool {
-	if r.Protocol != unix.RTPROT_KERNEL || r.Gw != nil || len(r.MultiPath) > 0 || r.Table != unix.RT_TABLE_LOCAL && r.Table != unix.RT_TABLE_MAIN {
+func (p *place) kernels(r nl.Route, addrs addrIndex) bool {
+	if r.Protocol != unix.RTPROT_KERNEL || r.Via.IsValid() || r.Multipath || r.Table != unix.RT_TABLE_LOCAL && r.Table != unix.RT_TABLE_MAIN {
 		return false
 	}
-	dst := prefixOf(r)
-	if r.Family == unix.AF_INET6 && (dst.Addr().IsMulticast() || dst.Addr().IsLinkLocalUnicast() || dst.Addr().IsLoopback() || r.Type == unix.RTN_ANYCAST ||
+	dst := r.Dst
+	if dst.Addr().Is6() && (dst.Addr().IsMulticast() || dst.Addr().IsLinkLocalUnicast() || dst.Addr().IsLoopback() || r.Type == unix.RTN_ANYCAST ||
 		dst.Bits() == 0 && r.Type == unix.RTN_UNREACHABLE) {
 		return true
 	}
@@ -410,7 +384,7 @@ func (p *place) kernels(r netlink.Route, addrs addrIndex) bool {
 		bits, _ := x.Mask.Size()
 		a := netip.PrefixFrom(addrOf(x.IP), bits)
 		// Of IPv6 the device is lo in some kernels.
-		if a.Addr().Is4() != dst.Addr().Is4() || a.Addr().Is4() && x.LinkIndex != r.LinkIndex {
+		if a.Addr().Is4() != dst.Addr().Is4() || a.Addr().Is4() && x.LinkIndex != r.Dev {
 			return false
 		}
 		switch {
@@ -424,13 +398,9 @@ func (p *place) kernels(r netlink.Route, addrs addrIndex) bool {
 }
 
 func (p *place) oddAddrs(w *wants) {
-	var subnets []netip.Prefix
 	wanted := map[any]bool{} // by key: one that has a route and should not is for Put to mend
 	for _, o := range w.objects {
-		switch o := o.(type) {
-		case overlay.Filter:
-			subnets = overlay.ParsePrefixes(o.Subnets)
-		case overlay.Addr:
+		if o, ok := o.(overlay.Addr); ok {
 			wanted[o.Key()] = true
 		}
 	}
@@ -445,7 +415,7 @@ func (p *place) oddAddrs(w *wants) {
 			continue // the kernel's own
 		case w.network != "" && a.Dev == "lo" && (x.Label == overlay.Label || x.Label == overlay.VIPLabel):
 			continue // reported as such, or package vip's
-		case w.network != "" && a.Dev == "lo" && ip.Is6() && slices.ContainsFunc(subnets, func(s netip.Prefix) bool { return s.Contains(ip) }):
+		case w.network != "" && a.Dev == "lo" && ip.Is6() && slices.ContainsFunc(w.subnets, func(s netip.Prefix) bool { return s.Contains(ip) }):
 			continue
 		case wanted[a.Key()]:
 			continue

@@ -20,8 +20,9 @@
 //
 // What was read of a namespace is kept, and each kind of thing in it (devices,
 // addresses, routes, neighbours, each nftables table) is read again, with one dump,
-// when the kernel sent a notice of it ([nl.Notices]), and after half a minute without
-// one. Settings, of which the kernel tells only some, are read in each pass, by
+// when the kernel sent a notice of it ([nl.Notices]), and some time without one ([nl.NextSweep]).
+// Of a network's namespace only the devices that notices name are read again: see follow.go.
+// Settings, of which the kernel tells only some, are read in each pass, by
 // files that are kept open: a read is about a microsecond. What was made of all that
 // is kept as well, as long as the same is wanted. So a pass costs what changed, and
 // little for what is there.
@@ -81,7 +82,8 @@ type Dataplane struct {
 		want   overlay.State
 		places map[string]*wants
 	}
-	seen *seen // nil: nothing, or an error
+	far  overlay.State // see farRoutes
+	seen *seen         // nil: nothing, or an error
 	// routed is what the host's table was last seen to say (see forwarding):
 	// only for the case that someone flushes all nftables rules.
 	routed  *[]string

@@ -33,7 +33,7 @@ func BenchmarkChange(b *testing.B) {
 				v.Endpoints = append(v.Endpoints, spec.Endpoint{Task: id, Service: id, Network: net.ID, Addrs: addr(i), Node: "other"})
 			}
 			v.Sort()
-			notices, err := nl.Listen("", policy.Table)
+			notices, err := nl.Listen("")
 			if err != nil {
 				b.Fatal(err)
 			}

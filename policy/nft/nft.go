@@ -24,9 +24,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net/netip"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/nftables"
@@ -49,24 +46,14 @@ type Config struct {
 // goroutine at a time.
 type Dataplane struct {
 	cfg  Config
-	read map[string]reading // by namespace
+	read map[string]*reading // by namespace
 }
-
-// reading is what was last read of a namespace.
-type reading struct {
-	stamp nl.Stamp
-	due   time.Time // when it is read again, noticed or not
-	want  map[policy.List]string
-	have  policy.Network
-}
-
-const sweepPeriod = 20 * time.Second
 
 var _ policy.Dataplane = (*Dataplane)(nil)
 
 // New makes a Dataplane.
 func New(cfg Config) *Dataplane {
-	return &Dataplane{cfg: cfg, read: map[string]reading{}}
+	return &Dataplane{cfg: cfg, read: map[string]*reading{}}
 }
 
 // Observe implements policy.Dataplane.
@@ -78,119 +65,17 @@ func (d *Dataplane) Observe(ctx context.Context, want policy.State) (policy.Stat
 			return out, err
 		}
 		known[w.Netns] = true
-		stamp, ok := d.cfg.Notices.At(w.Netns, policy.Table)
-		r, there := d.read[w.Netns]
-		fresh := ok && there && now.Before(r.due) && !stamp.Table(r.stamp) && r.have.Is(w) && maps.Equal(r.want, w.Lists)
-		if !fresh {
-			r = reading{stamp: stamp, due: now.Add(sweepPeriod), want: w.Lists}
-			err := nl.Do(w.Netns, func() (err error) { r.have, err = d.observe(w); return err })
-			switch {
-			case errors.Is(err, fs.ErrNotExist):
-				r.have, ok = bare(w), false
-				r.have.Absent = true
-			case err != nil:
-				return out, fmt.Errorf("network %s: read its policy: %w", w.Name, err)
-			}
-			if delete(d.read, w.Netns); ok {
-				d.read[w.Netns] = r
-			}
+		have, err := d.observe(w, now)
+		if errors.Is(err, fs.ErrNotExist) {
+			have = bare(w)
+			have.Absent = true
+		} else if err != nil {
+			return out, fmt.Errorf("network %s: read its policy: %w", w.Name, err)
 		}
-		out.Networks = append(out.Networks, r.have)
+		out.Networks = append(out.Networks, have)
 	}
-	maps.DeleteFunc(d.read, func(ns string, _ reading) bool { return !known[ns] })
+	maps.DeleteFunc(d.read, func(ns string, _ *reading) bool { return !known[ns] })
 	return out, nil
-}
-
-// bare is a network without anything that was wanted, or found, of it.
-func bare(w policy.Network) policy.Network {
-	return policy.Network{ID: w.ID, Name: w.Name, Netns: w.Netns, Deny: w.Deny, Subnets: w.Subnets, Gateways: w.Gateways}
-}
-
-// other stands for the rules of a list that is not as wanted.
-const other = "?"
-
-// observe reads the table of the current namespace.
-func (d *Dataplane) observe(w policy.Network) (policy.Network, error) {
-	h := bare(w)
-	t, err := nft.Read(family, policy.Table)
-	if err != nil || t == nil {
-		return h, err
-	}
-	h.Policed, h.Fault = true, ruleset(w, d.cfg.IPVS).Fault(t)
-	h.Lists, h.Entries = map[policy.List]string{}, map[policy.Entry]bool{}
-	same := func(l policy.List, answer bool) bool {
-		c := t.Chains[chainOf(l, answer)]
-		return c != nil && slices.EqualFunc(c.Rules, list(w, l, answer), func(k nft.KernelRule, r nft.Rule) bool { return k.Comment == r.Comment })
-	}
-	for name := range t.Chains {
-		if !isList(name) {
-			continue
-		}
-		way, id, _ := strings.Cut(name, "-")
-		l := policy.List{Way: policy.Way(way), ID: id}
-		if way == mapAnswer {
-			l.Way = policy.To
-		}
-		rules, ok := w.Lists[l]
-		if !ok || !same(l, false) || l.Way == policy.To && !same(l, true) {
-			rules = other
-		}
-		h.Lists[l] = rules
-	}
-	answers := map[policy.Entry]bool{}
-	for set := range t.Sets {
-		kind := strings.TrimSuffix(set, "-6")
-		id, service := strings.CutPrefix(kind, setService)
-		if !service && kind != setTasks && kind != mapTo && kind != mapFrom && kind != mapAnswer {
-			continue
-		}
-		if service {
-			if h.Entries[policy.Entry{List: policy.List{ID: id}}] = true; !slices.Contains(familiesOf(w), kind != set) {
-				h.Fault = "set " + set + " is of an IP version that the network hasn't"
-				continue
-			}
-		}
-		es, err := nft.Elems(family, policy.Table, set)
-		if errors.Is(err, nft.ErrNoSet) {
-			continue // it has just gone
-		}
-		if err != nil {
-			return h, err
-		}
-		for _, e := range es {
-			a, ok := netip.AddrFromSlice(e.Key)
-			x := policy.Entry{Addr: a}
-			switch to := h.Entries; {
-			case !ok:
-				h.Fault = "set " + set + " has an element that is not ours"
-				continue
-			case service:
-				x.ID = id
-			case kind != setTasks:
-				way, owner, _ := strings.Cut(e.Chain, "-")
-				if x.List = (policy.List{Way: policy.Way(way), ID: owner}); way == mapAnswer {
-					x.Way, to = policy.To, answers
-				}
-				to[x] = true
-				if way != kind {
-					h.Fault = "map " + set + " leads to chain " + e.Chain
-				}
-				continue
-			}
-			h.Entries[x] = true
-		}
-	}
-	for e := range h.Entries {
-		if e.Way == policy.To && !answers[e] {
-			h.Fault = "map " + mapAnswer + " lacks " + e.Addr.String()
-		}
-	}
-	for e := range answers {
-		if !h.Entries[e] {
-			h.Fault = "map " + mapTo + " lacks " + e.Addr.String()
-		}
-	}
-	return h, nil
 }
 
 // Apply implements policy.Dataplane.
@@ -202,7 +87,6 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 	if !ok {
 		return fmt.Errorf("%s: unknown operation %T", op.Object(), op)
 	}
-	delete(d.read, o.Network.Netns)
 	err := nl.Do(o.Network.Netns, func() error {
 		switch o.Verb {
 		case policy.Delete:
@@ -211,8 +95,10 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 			return d.put(o.Network)
 		}
 		t := nft.Begin(family, policy.Table)
-		change(t, o)
-		return t.Commit()
+		if change(t, o); t.Commit() == nil {
+			return nil
+		}
+		return d.put(o.Network) // the table has only half of a list, or something else refers to one
 	})
 	switch {
 	case !errors.Is(err, fs.ErrNotExist):

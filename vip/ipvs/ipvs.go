@@ -76,7 +76,7 @@
 // It is wrapped here and shows nowhere else: a Handle isn't safe for
 // concurrent use and its socket keeps a namespace alive, so each operation
 // opens one and closes it; its way to ask for one service takes any error for
-// absence, so it isn't used; if the IPVS module can't be loaded when it is
+// absence; if the IPVS module can't be loaded when it is
 // first used, it never tries again, so [Probe] looks before.
 //
 // Listing backends takes a netlink dump per service. /proc/net/ip_vs has all in
@@ -90,6 +90,7 @@ package ipvs
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -140,12 +141,15 @@ var sysctls = []struct{ key, value string }{
 // Config of a Dataplane. The zero value is ready.
 type Config struct {
 	Log *slog.Logger // nil: slog.Default
+	// Notices tell what changed beside IPVS, which sends none. nil: everything is read in every Observe.
+	Notices *nl.Notices
 }
 
-// Dataplane implements vip.Dataplane. It holds no state and no sockets, so
-// that a namespace can go at any time.
+// Dataplane implements vip.Dataplane. It holds no sockets, so that a namespace can go at any
+// time. Its methods may be called from one goroutine at a time.
 type Dataplane struct {
-	log *slog.Logger
+	log    *slog.Logger
+	reader *kern.Reader
 }
 
 var _ vip.Dataplane = (*Dataplane)(nil)
@@ -155,7 +159,8 @@ func New(cfg Config) *Dataplane {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
-	return &Dataplane{log: cfg.Log}
+	return &Dataplane{log: cfg.Log,
+		reader: &kern.Reader{Notices: cfg.Notices, Read: observe, Settings: anySettingsFault, Concerns: concerns, Silent: true}}
 }
 
 // Name implements vip.Dataplane.
@@ -163,34 +168,20 @@ func (*Dataplane) Name() string { return "ipvs" }
 
 // Observe implements vip.Dataplane.
 func (d *Dataplane) Observe(ctx context.Context, want vip.State) (vip.State, error) {
-	var out vip.State
-	for _, w := range want.Networks {
-		if err := ctx.Err(); err != nil {
-			return out, err
-		}
-		h := vip.Network{ID: w.ID, Name: w.Name, Namespace: w.Namespace, Subnets: w.Subnets, Gateways: w.Gateways}
-		err := nl.Do(w.Namespace, func() error { return observe(w, &h) })
-		switch {
-		case isNoNamespace(w, err):
-			h = vip.Network{ID: w.ID, Name: w.Name, Namespace: w.Namespace, Absent: true}
-		case err != nil:
-			return out, fmt.Errorf("network %s: %w", w.Name, err)
-		}
-		out.Networks = append(out.Networks, h)
-	}
-	return out, nil
+	return d.reader.Observe(ctx, want)
 }
 
-// isNoNamespace tells a missing namespace from a missing file inside of it.
-func isNoNamespace(n vip.Network, err error) bool {
-	if !errors.Is(err, fs.ErrNotExist) {
-		return false
+// anySettingsFault also checks the times of conntrack. Connections to a VIP are not tracked, but those beside it are.
+func anySettingsFault(w vip.Network) string {
+	return cmp.Or(kern.IdleFault(), kern.ICMPFault(w), settingsFault())
+}
+
+// concerns returns the VIP that a notice of the table is about.
+func concerns(e nl.Event) (netip.Addr, bool) {
+	if e.Set == mapMarks || e.Set == setServed {
+		return netip.AddrFromSlice(e.Key)
 	}
-	h, err := nl.Open(n.Namespace)
-	if err == nil {
-		h.Close()
-	}
-	return errors.Is(err, fs.ErrNotExist)
+	return netip.Addr{}, (e.Set == mapSelf || e.Set == mapBack) && e.Key != nil
 }
 
 // server gathers what is found of one VIP.
@@ -206,7 +197,7 @@ func markOf(n vip.Network, a netip.Addr) uint32 {
 	return m
 }
 
-func observe(w vip.Network, h *vip.Network) error {
+func observe(w vip.Network, scope kern.Scope, h *vip.Network) error {
 	found := map[netip.Addr]*server{}
 	get := func(a netip.Addr) *server {
 		s := found[a]
@@ -216,7 +207,7 @@ func observe(w vip.Network, h *vip.Network) error {
 		}
 		return s
 	}
-	as, err := kern.Addrs(w)
+	as, err := scope.Addrs(w)
 	if err != nil {
 		return err
 	}
@@ -228,7 +219,12 @@ func observe(w vip.Network, h *vip.Network) error {
 		a, is := w.VIPOf(base)
 		return a, ok && is
 	}
-	svcs, err := services(func(mark uint32) bool { _, ok := vipOf(mark); return ok })
+	var svcs []service
+	if scope == nil {
+		svcs, err = services(func(mark uint32) bool { _, ok := vipOf(mark); return ok })
+	} else {
+		svcs, err = servicesOf(w, scope)
+	}
 	if err != nil {
 		return err
 	}
@@ -240,18 +236,8 @@ func observe(w vip.Network, h *vip.Network) error {
 		x := get(a)
 		x.services = append(x.services, s)
 	}
-	if f := settingsFault(); f != "" {
-		h.Fault = f
-	}
-	if f := kern.ICMPFault(w); f != "" {
-		h.Fault = f
-	}
-	// Connections to a VIP are not tracked, but those beside it are.
-	if f := kern.IdleFault(); f != "" {
-		h.Fault = f
-	}
 	for _, f := range kern.Families(w) {
-		if err := observeFamily(w, f, h, get); err != nil {
+		if err := observeFamily(w, f, scope, h, get); err != nil {
 			return err
 		}
 	}
@@ -303,20 +289,26 @@ func settingsFault() string {
 	return ""
 }
 
-func observeFamily(w vip.Network, f kern.Family, h *vip.Network, get func(netip.Addr) *server) error {
-	t, err := kern.Read(f)
+func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Network, get func(netip.Addr) *server) error {
+	t, err := scope.Table(f, nil)
 	if err != nil {
 		return err
 	}
-	if fault := rules(w, f).Fault(t); fault != "" {
-		h.Fault = "table " + kern.Table + ": " + fault
+	if scope == nil {
+		if fault := rules(w, f).Fault(t); fault != "" {
+			h.Fault = "table " + kern.Table + ": " + fault
+		}
 	}
 	if t == nil {
 		return nil
 	}
 	sets := map[string][]nft.Elem{}
 	for _, name := range []string{mapMarks, setServed, mapSelf, mapBack} {
-		es, err := kern.Elems(f, name)
+		read := kern.Elems
+		if name == mapMarks || name == setServed {
+			read = scope.Elems
+		}
+		es, err := read(f, name)
 		if errors.Is(err, nft.ErrNoSet) {
 			h.Fault = "set " + name + " of table " + kern.Table + " is missing"
 			continue
@@ -412,7 +404,7 @@ func services(ours func(mark uint32) bool) ([]service, error) {
 	}
 	var out []service
 	for _, s := range list {
-		x := service{mark: s.FWMark, family: s.AddressFamily, scheduler: s.SchedName, flags: s.Flags &^ svcHashed, timeout: s.Timeout}
+		x := serviceOf(s)
 		ds, ok := quick[s.FWMark]
 		if !ok || uses[s.FWMark] > 1 {
 			if ds, err = netlinkDests(h, s); err != nil {
@@ -423,6 +415,34 @@ func services(ours func(mark uint32) bool) ([]service, error) {
 		out = append(out, x)
 	}
 	return out, nil
+}
+
+// servicesOf reads the services of some VIPs. One that an error hides is made again, which tells the error.
+func servicesOf(w vip.Network, vips kern.Scope) (out []service, err error) {
+	h, err := ipvs.New("")
+	if err != nil {
+		return nil, fmt.Errorf("IPVS netlink: %w", err)
+	}
+	defer h.Close()
+	for a := range vips {
+		for _, x := range schedulers {
+			s, err := h.GetService(ipvsService(kern.Of(a), plan{sched: x}, markOf(w, a)))
+			if err != nil {
+				continue
+			}
+			found := serviceOf(s)
+			if found.dests, err = netlinkDests(h, s); err != nil {
+				return nil, err
+			}
+			out = append(out, found)
+		}
+	}
+	return out, nil
+}
+
+// serviceOf returns a service without its backends.
+func serviceOf(s *ipvs.Service) service {
+	return service{mark: s.FWMark, family: s.AddressFamily, scheduler: s.SchedName, flags: s.Flags &^ svcHashed, timeout: s.Timeout}
 }
 
 func netlinkDests(h *ipvs.Handle, s *ipvs.Service) ([]dest, error) {
@@ -527,8 +547,9 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 	}
 	switch op := op.(type) {
 	case vip.SetNetwork:
-		err := nl.Do(op.Want.Namespace, func() error { return d.setNetwork(op.Want) })
-		if isNoNamespace(op.Want, err) {
+		d.reader.Applying(op)
+		err := nl.Do(op.Want.Namespace, func() error { return d.setNetwork(op) })
+		if kern.NoNamespace(op.Want, err) {
 			return vip.NamespaceError(op.Want, err)
 		}
 		return err
@@ -538,9 +559,13 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 	return fmt.Errorf("%s: unknown operation %T", op.Object(), op)
 }
 
-func (d *Dataplane) setNetwork(n vip.Network) error {
+func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
+	n := op.Want
 	for _, f := range kern.Families(n) {
 		rs := rules(n, f)
+		if kern.OnlyHairpins(op) && rs.WriteElems() == nil {
+			continue
+		}
 		rs.Log = d.log.With("network", n.Name)
 		if err := rs.Write(); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
@@ -561,6 +586,7 @@ func (d *Dataplane) setNetwork(n vip.Network) error {
 // ApplyAll implements reconcile.Batcher: servers of one network share nftables
 // transactions.
 func (d *Dataplane) ApplyAll(ctx context.Context, ops []reconcile.Op) []error {
+	d.reader.Applying(ops...)
 	return kern.Batch(ctx, ops, d.Apply, setServers, func(ops []vip.DelServer) []error {
 		errs := make([]error, len(ops))
 		for i, op := range ops {

@@ -26,8 +26,10 @@ func able(p vip.Policy) (vip.Policy, error) {
 	return p, nil
 }
 
+const memoryPrefix = "clients-"
+
 // memoryOf names the map that remembers a VIP's clients.
-func memoryOf(v netip.Addr) string { return "clients-" + strings.ReplaceAll(v.String(), ":", "_") }
+func memoryOf(v netip.Addr) string { return memoryPrefix + strings.ReplaceAll(v.String(), ":", "_") }
 
 // remembers tells whether a VIP may have such a map.
 func remembers(have vip.Server) bool {

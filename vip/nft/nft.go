@@ -90,14 +90,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"maps"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -128,20 +124,9 @@ type Config struct {
 // Dataplane implements vip.Dataplane. It holds no sockets, so that a namespace can
 // go at any time. Its methods may be called from one goroutine at a time.
 type Dataplane struct {
-	log     *slog.Logger
-	notices *nl.Notices
-	read    map[string]*reading // by namespace
+	log    *slog.Logger
+	reader kern.Reader
 }
-
-// reading is what was last read of a namespace, and of what.
-type reading struct {
-	stamp nl.Stamp
-	due   time.Time   // when it is read again, noticed or not
-	have  vip.Network // without what its sysctls say
-}
-
-// sweepPeriod is how long what was read counts without a notice.
-const sweepPeriod = 20 * time.Second
 
 var _ vip.Dataplane = (*Dataplane)(nil)
 
@@ -150,7 +135,7 @@ func New(cfg Config) *Dataplane {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
-	return &Dataplane{log: cfg.Log, notices: cfg.Notices, read: map[string]*reading{}}
+	return &Dataplane{log: cfg.Log, reader: kern.Reader{Notices: cfg.Notices, Read: observe, Settings: settingsFault, Concerns: concerns}}
 }
 
 // Name implements vip.Dataplane.
@@ -158,60 +143,23 @@ func (*Dataplane) Name() string { return "nft" }
 
 // Observe implements vip.Dataplane.
 func (d *Dataplane) Observe(ctx context.Context, want vip.State) (vip.State, error) {
-	var out vip.State
-	known := map[string]bool{}
-	now := time.Now()
-	for _, w := range want.Networks {
-		known[w.Namespace] = true
-		if err := ctx.Err(); err != nil {
-			return out, err
-		}
-		h, err := d.observe(w, now)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			h = vip.Network{ID: w.ID, Name: w.Name, Namespace: w.Namespace, Absent: true}
-		case err != nil:
-			return out, fmt.Errorf("network %s: %w", w.Name, err)
-		}
-		out.Networks = append(out.Networks, h)
-	}
-	maps.DeleteFunc(d.read, func(ns string, _ *reading) bool { return !known[ns] })
-	return out, nil
+	return d.reader.Observe(ctx, want)
 }
 
-// observe reads a network's namespace, or what was read of it while no notice came
-// and no other was wanted.
-func (d *Dataplane) observe(w vip.Network, now time.Time) (vip.Network, error) {
-	stamp, ok := d.notices.At(w.Namespace, kern.Table)
-	r := d.read[w.Namespace]
-	delete(d.read, w.Namespace)
-	fault := ""
-	sysctls := func() {
-		// Of these the kernel sends no notice.
-		if fault = kern.ICMPFault(w); fault == "" {
-			fault = kern.IdleFault()
-		}
+func settingsFault(w vip.Network) string { return cmp.Or(kern.ICMPFault(w), kern.IdleFault()) }
+
+// concerns returns the VIP that a notice of the table is about.
+func concerns(e nl.Event) (netip.Addr, bool) {
+	switch {
+	case e.Chain != "":
+		a, ok := vipOf(e.Chain)
+		return a, ok && e.Chain == chainOf(a)
+	case e.Set == mapVIPs:
+		return netip.AddrFromSlice(e.Key)
+	case e.Set == setLeaving:
+		return netip.AddrFromSlice(e.Key[:len(e.Key)/2])
 	}
-	fresh := ok && r != nil && now.Before(r.due) && stamp.Since(r.stamp)&(nl.Links|nl.Addrs|nl.VIPs) == 0 && !stamp.Table(r.stamp) && r.have.Is(w)
-	err := nl.Do(w.Namespace, func() error {
-		sysctls()
-		if fresh {
-			return nil
-		}
-		r = &reading{stamp: stamp, due: now.Add(sweepPeriod + rand.N(sweepPeriod/2)),
-			have: vip.Network{ID: w.ID, Name: w.Name, Namespace: w.Namespace, Subnets: w.Subnets, Gateways: w.Gateways}}
-		return observe(w, &r.have)
-	})
-	if err != nil {
-		return vip.Network{}, err
-	}
-	if ok {
-		d.read[w.Namespace] = r
-	}
-	h := r.have
-	h.Servers, h.Locals = slices.Clone(h.Servers), slices.Clone(h.Locals)
-	h.Fault = cmp.Or(h.Fault, fault)
-	return h, nil
+	return netip.Addr{}, e.Set == setHairpin && e.Key != nil || strings.HasPrefix(e.Set, memoryPrefix)
 }
 
 // server gathers what is found of one VIP.
@@ -220,7 +168,7 @@ type server struct {
 	served bool
 }
 
-func observe(w vip.Network, h *vip.Network) error {
+func observe(w vip.Network, scope kern.Scope, h *vip.Network) error {
 	found := map[netip.Addr]*server{}
 	get := func(a netip.Addr) *server {
 		s := found[a]
@@ -230,7 +178,7 @@ func observe(w vip.Network, h *vip.Network) error {
 		}
 		return s
 	}
-	as, err := kern.Addrs(w)
+	as, err := scope.Addrs(w)
 	if err != nil {
 		return err
 	}
@@ -238,7 +186,7 @@ func observe(w vip.Network, h *vip.Network) error {
 		get(a).Addressed = true
 	}
 	for _, f := range kern.Families(w) {
-		if err := observeFamily(w, f, h, get); err != nil {
+		if err := observeFamily(w, f, scope, h, get); err != nil {
 			return err
 		}
 	}
@@ -260,20 +208,26 @@ func observe(w vip.Network, h *vip.Network) error {
 	return nil
 }
 
-func observeFamily(w vip.Network, f kern.Family, h *vip.Network, get func(netip.Addr) *server) error {
-	t, err := kern.Read(f)
+func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Network, get func(netip.Addr) *server) error {
+	t, err := scope.Table(f, chainOf)
 	if err != nil {
 		return err
 	}
-	if fault := rules(w, f).Fault(t); fault != "" {
-		h.Fault = "table " + kern.Table + ": " + fault
+	if scope == nil {
+		if fault := rules(w, f).Fault(t); fault != "" {
+			h.Fault = "table " + kern.Table + ": " + fault
+		}
 	}
 	if t == nil {
 		return nil
 	}
 	sets := map[string][]nft.Elem{}
 	for _, name := range []string{mapVIPs, setLeaving, setHairpin} {
-		es, err := kern.Elems(f, name)
+		read := kern.Elems
+		if name == mapVIPs {
+			read = scope.Elems
+		}
+		es, err := read(f, name)
 		if errors.Is(err, nft.ErrNoSet) {
 			h.Fault = "set " + name + " of table " + kern.Table + " is missing"
 			continue
@@ -372,7 +326,8 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 	}
 	switch op := op.(type) {
 	case vip.SetNetwork:
-		return vip.NamespaceError(op.Want, nl.Do(op.Want.Namespace, func() error { return d.setNetwork(op.Want) }))
+		d.reader.Applying(op)
+		return vip.NamespaceError(op.Want, nl.Do(op.Want.Namespace, func() error { return d.setNetwork(op) }))
 	case vip.SetServer:
 		return d.ApplyAll(ctx, []reconcile.Op{op})[0]
 	case vip.DelServer:
@@ -386,12 +341,17 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 // When a node dies, each of its services is to be changed: of 2,000, one by one
 // took over a minute.
 func (d *Dataplane) ApplyAll(ctx context.Context, ops []reconcile.Op) []error {
+	d.reader.Applying(ops...)
 	return kern.Batch(ctx, ops, d.Apply, setServers, delServers)
 }
 
-func (d *Dataplane) setNetwork(n vip.Network) error {
+func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
+	n := op.Want
 	for _, f := range kern.Families(n) {
 		rs := rules(n, f)
+		if kern.OnlyHairpins(op) && rs.WriteElems() == nil {
+			continue
+		}
 		rs.Log = d.log.With("network", n.Name)
 		if err := rs.Write(); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
@@ -591,8 +551,10 @@ func setServer(t *nft.Tx, f kern.Family, op vip.SetServer, past *remains) error 
 			}
 		}
 		t.AddElems(mapVIPs, nft.To(w.VIP.AsSlice(), chain))
-	} else if err := closeServer(t, f, op.Have); err != nil {
-		return err
+	} else if h := op.Have; h.Addressed || h.Fault != "" { // otherwise nothing of it was found
+		if err := closeServer(t, f, h); err != nil {
+			return err
+		}
 	}
 	for _, b := range w.Drains() {
 		t.AddElems(setLeaving, nft.Key(flow{w.VIP, b}.key()))
@@ -654,7 +616,7 @@ func delServers(ops []vip.DelServer) []error {
 }
 
 func delFamily(f kern.Family, ops []vip.DelServer) error {
-	table, err := kern.Read(f)
+	table, err := nft.HasTable(f.NF, kern.Table)
 	if err != nil {
 		return err
 	}
@@ -664,7 +626,7 @@ func delFamily(f kern.Family, ops []vip.DelServer) error {
 			past.flows = append(past.flows, flow{op.Have.VIP, b.Addr})
 		}
 	}
-	if table != nil {
+	if table {
 		t := kern.Begin(f)
 		for _, op := range ops {
 			if err := closeServer(t, f, op.Have); err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
-	"github.com/shoalnet/shoal/vip/internal/kern"
 	"github.com/shoalnet/shoal/vip/viptest"
 )
 
@@ -28,7 +27,7 @@ func TestConformance(t *testing.T) {
 	}
 	viptest.Run(t, viptest.Harness{
 		New: func(t testing.TB) vip.Dataplane {
-			n, err := nl.Listen("", kern.Label)
+			n, err := nl.Listen("")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -354,6 +354,10 @@ func runState(t *testing.T, h Harness) {
 		}
 	})
 
+	if h.Kernel {
+		t.Run("many", func(t *testing.T) { runMany(t, h) })
+	}
+
 	if h.Idle != nil {
 		t.Run("idle", func(t *testing.T) {
 			w := newWorld(t, h)

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Assignment is what the managers last assigned to this node. It is also the format of the
@@ -23,6 +24,9 @@ func (a *Assignment) Plane() *dataplane.Assignment {
 	}
 	return &a.Assignment
 }
+
+// AllServices returns the services.
+func (a *Assignment) AllServices() *spec.Catalog { return a.Plane().AllServices() }
 
 // Known reports whether the managers have assigned anything.
 func (a *Assignment) Known() bool { return a.Plane().Known() }

@@ -40,12 +40,13 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 		}
 		a.Addresses = append(a.Addresses, v)
 	}
+	var services []*spec.Service
 	for _, s := range msg.Services {
 		v, err := api.ToService(s)
 		if err != nil {
 			return nil, err
 		}
-		a.Services = append(a.Services, v)
+		services = append(services, &v)
 	}
 	a.Nodes = slices.Grow(a.Nodes, len(msg.Nodes))
 	for _, n := range msg.Nodes {
@@ -58,6 +59,7 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 	a.Trust = ToTrust(msg.Trust)
 	if msg.Since == 0 {
 		a.Told(nil)
+		a.Catalog = a.Catalog.Edit(services, nil)
 	} else {
 		a.Told(&before.Assignment)
 		gone := make(map[string]bool, len(msg.Gone))
@@ -65,7 +67,7 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 			gone[id] = true
 		}
 		a.Tasks = state.Merge(before.Tasks, a.Tasks, gone, func(t spec.Task) string { return t.ID })
-		a.Services = state.Merge(before.Services, a.Services, gone, func(s spec.Service) string { return s.ID })
+		a.Catalog = before.AllServices().Edit(services, msg.Gone)
 		a.Nodes = state.Merge(before.Nodes, a.Nodes, gone, func(n spec.Node) string { return n.ID })
 	}
 	if a.Large {

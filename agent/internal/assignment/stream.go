@@ -117,8 +117,9 @@ func (a *Assignment) resume(had *Assignment, sum uint64) bool {
 		return false
 	}
 	a.Nodes = state.Merge(had.Nodes, a.Nodes, nil, func(n spec.Node) string { return n.ID })
-	if reflect.DeepEqual(a.Networks, had.Networks) && reflect.DeepEqual(a.Services, had.Services) {
+	if reflect.DeepEqual(a.Networks, had.Networks) && reflect.DeepEqual(a.AllServices().All(), had.AllServices().All()) {
 		a.Told(&had.Assignment) // what was derived from them stays
+		a.Catalog = had.AllServices()
 	}
 	return state.NodesSum(a.Nodes) == sum
 }

@@ -34,8 +34,10 @@ type File struct {
 	path string
 	wake chan struct{} // size 1
 
-	writing sync.Mutex // guards the file and the encoder
+	writing sync.Mutex // guards the files and the fields below
 	encoder assignmentEncoder
+	base    *base // nil: this agent hasn't written assignment.json
+	split   bool  // the file of changes is newer
 
 	mu  sync.Mutex
 	err error // why Load found nothing
@@ -76,7 +78,10 @@ func (f *File) Load() *assignment.Assignment {
 		err = errors.New("the file is missing")
 	} else if err == nil {
 		self := f.cfg.Self()
-		a, err = decodeAssignment(b, self.Cluster.ID, self.NodeID)
+		var whole *cachedAssignment
+		if whole, err = decodeAssignment(b, self.Cluster.ID, self.NodeID); err == nil {
+			a, err = withChanges(whole, ChangesPath(f.cfg.DataDir), self)
+		}
 	}
 	if err != nil {
 		f.cfg.Log.Warn("no valid cached assignment: keeping tasks and network unchanged until a manager responds",
@@ -110,23 +115,53 @@ func (f *File) write(a *assignment.Assignment) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	self := f.cfg.Self()
+	put, c, ok := f.base.since(a, self)
+	if !ok {
+		f.cfg.Saved(f.writeWhole(a, self))
+		return
+	}
+	b, err := f.encoder.encodeWith(a, &self, put, c)
+	if err == nil {
+		err = durable.WriteFile(ChangesPath(f.cfg.DataDir), b)
+	}
+	f.split = true
+	f.cfg.Saved(err)
+}
+
+func (f *File) writeWhole(a *assignment.Assignment, self identity.Identity) error {
+	f.base = nil
 	b, err := f.encoder.encode(a, &self)
 	if err == nil {
 		err = durable.WriteFile(f.path, b)
 	}
-	f.cfg.Saved(err)
+	if err != nil {
+		return err
+	}
+	f.base, f.split = baseOf(b, a, self), false
+	if err := os.Remove(ChangesPath(f.cfg.DataDir)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// join has the next write be of assignment.json, and reports whether that file is behind.
+func (f *File) join() bool {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	f.base = nil
+	return f.split
 }
 
 // Changed tells Run that there is a new assignment.
 func (f *File) Changed() { wake.Up(f.wake) }
 
-// saveEvery bounds how often the assignment is written: the file is whole each
-// time, and so its cost grows with what is there. It is only for the case that the
+// saveEvery bounds how often the assignment is written. It is only for the case that the
 // agent starts while no manager answers, and what is a moment old is as good then
 // as what is new, which the managers tell as soon as they are there.
 const saveEvery = 500 * time.Millisecond
 
 const (
+	saveShare   = 10 // a pause is so many times as long as the write before it
 	savePerNode = 5 * time.Millisecond
 	saveLatest  = 5 * time.Second
 )
@@ -140,7 +175,12 @@ func (f *File) Run(ctx context.Context) {
 			saved = a
 		}
 	}
-	defer save()
+	defer func() {
+		if f.join() {
+			saved = nil
+		}
+		save()
+	}()
 	if a, fresh := f.cfg.Latest(); !fresh {
 		saved = a
 	}
@@ -156,8 +196,9 @@ func (f *File) Run(ctx context.Context) {
 				return
 			}
 		}
+		began := time.Now()
 		save()
-		if !sleep.For(ctx, saveEvery) {
+		if !sleep.For(ctx, min(max(saveEvery, saveShare*time.Since(began)), saveLatest)) {
 			return
 		}
 	}

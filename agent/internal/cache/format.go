@@ -21,6 +21,7 @@ type cachedAssignment struct {
 	// Identity is the node's own, for the case that node.json and its copy are lost.
 	Identity *identity.Identity `json:"identity,omitempty"`
 	assignment.Assignment
+	changes
 	// Sum is the last member of the object: the SHA-256, in hex, of the file as it
 	// would be without it. Versions of before neither write nor read it.
 	Sum *string `json:"sum,omitempty"`
@@ -40,11 +41,22 @@ type encodedNode struct {
 }
 
 func (e *assignmentEncoder) encode(a *assignment.Assignment, id *identity.Identity) ([]byte, error) {
-	// The outer field hides the assignment's own, and comes last.
+	return e.encodeWith(a, id, a.AllServices().All(), changes{})
+}
+
+// encodeWith encodes an assignment with only some of its services.
+func (e *assignmentEncoder) encodeWith(
+	a *assignment.Assignment, id *identity.Identity, services []*spec.Service, c changes,
+) ([]byte, error) {
+	// The outer fields hide the assignment's own, and come last.
 	b, err := json.Marshal(struct {
 		cachedAssignment
-		Nodes [0]spec.Node `json:"nodes"`
-	}{cachedAssignment: cachedAssignment{Cluster: id.Cluster.ID, Node: id.NodeID, Identity: id, Assignment: *a}})
+		Services []*spec.Service `json:"services"`
+		Nodes    [0]spec.Node    `json:"nodes"`
+	}{
+		cachedAssignment: cachedAssignment{Cluster: id.Cluster.ID, Node: id.NodeID, Identity: id, Assignment: *a, changes: c},
+		Services:         services,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +101,7 @@ func briefly(n *spec.Node) *spec.Node {
 // decodeAssignment reads what an assignmentEncoder wrote for this node, or a version
 // of before, which said neither whose it is nor a checksum: it must name this node
 // at least.
-func decodeAssignment(b []byte, cluster, node string) (*assignment.Assignment, error) {
+func decodeAssignment(b []byte, cluster, node string) (*cachedAssignment, error) {
 	c, err := parseCache(b)
 	switch {
 	case err != nil:
@@ -101,7 +113,7 @@ func decodeAssignment(b []byte, cluster, node string) (*assignment.Assignment, e
 	case !slices.ContainsFunc(c.Nodes, func(n spec.Node) bool { return n.ID == node }):
 		return nil, errors.New("it belongs to another node")
 	}
-	return &c.Assignment, nil
+	return c, nil
 }
 
 // parseCache reads assignment.json, and refuses what its checksum is not of. One of

@@ -41,7 +41,7 @@ func TestCachedAssignment(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, b := range map[string][]byte{"now": whole, "before": before} {
-		if a, err := decodeAssignment(b, "c1", "n1"); err != nil || !reflect.DeepEqual(a, cached()) {
+		if a, err := decodeAssignment(b, "c1", "n1"); err != nil || !reflect.DeepEqual(&a.Assignment, cached()) {
 			t.Errorf("%s: %+v, %v", name, a, err)
 		}
 	}
@@ -82,7 +82,7 @@ func TestCachedAssignment(t *testing.T) {
 		}
 		b := bytes.Clone(whole)
 		b[n] ^= 1
-		if a, err := decodeAssignment(b, "c1", "n1"); err == nil && !reflect.DeepEqual(a, cached()) {
+		if a, err := decodeAssignment(b, "c1", "n1"); err == nil && !reflect.DeepEqual(&a.Assignment, cached()) {
 			t.Fatalf("with byte %d changed it is taken: %+v", n, a)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/internal/filled"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // TestFilesRoundTrip: every field of what the agent keeps is read as it was written,
@@ -15,7 +16,8 @@ import (
 func TestFilesRoundTrip(t *testing.T) {
 	id := filled.Value[identity.Identity]()
 	a := filled.Value[assignment.Assignment]()
-	a.Nodes[0].ID = id.NodeID
+	a.Nodes[0].ID, a.Catalog = id.NodeID, nil
+	spec.SortServices(a.Services)
 	b, err := new(assignmentEncoder).encode(&a, &id)
 	if err != nil {
 		t.Fatal(err)
@@ -24,7 +26,7 @@ func TestFilesRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := filled.Differ(a, *got); d != "" {
+	if d := filled.Differ(a, got.Assignment); d != "" {
 		t.Errorf("assignment%s", d)
 	}
 	if b, err = json.Marshal(id); err != nil {

@@ -35,8 +35,8 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 		return
 	}
 	active := map[string]bool{}
-	for i := range v.Services {
-		if s := &v.Services[i]; s.Canary.Active() {
+	for _, s := range v.AllServices().With(spec.Weighted) {
+		if s.Canary.Active() {
 			active[s.ID] = true
 		}
 	}
@@ -48,8 +48,9 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 		proxied = c.Proxy()
 	}
 	c.read, req.CanaryCounts = time.Now(), map[string]*shoalv1.CanaryCounts{}
-	for i := range v.Endpoints {
-		if e := &v.Endpoints[i]; active[e.Service] {
+	endpoints := v.AllEndpoints()
+	for id := range active {
+		for _, e := range endpoints.Of(id) {
 			sent := proxied[e.Task]
 			req.CanaryCounts[e.Task] = &shoalv1.CanaryCounts{Requests: sent.Requests, Errors: sent.Errors}
 		}

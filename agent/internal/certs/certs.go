@@ -100,8 +100,8 @@ func (k *Keeper) Wake() { wake.Up(k.wake) }
 // hasRoutes reports whether the cluster has routes. All nodes have their services.
 func hasRoutes(a *assignment.Assignment) bool {
 	if a.Known() {
-		for i := range a.Services {
-			if len(a.Services[i].Spec.Routes) > 0 {
+		for _, s := range a.AllServices().With(spec.Exposed) {
+			if len(s.Spec.Routes) > 0 {
 				return true
 			}
 		}

@@ -86,7 +86,7 @@ func (k *Keeper) ownFindings(now time.Time) (problems []doctor.Finding, hosts in
 	for _, c := range k.Current() {
 		have[c.Hosts[0]] = c
 	}
-	for _, s := range k.cfg.Assignment().Services {
+	for _, s := range k.cfg.Assignment().AllServices().With(spec.Exposed) {
 		for _, r := range s.Spec.Routes {
 			if r.HTTP || seen[r.Host] {
 				continue

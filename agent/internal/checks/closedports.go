@@ -53,7 +53,7 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 			}
 		}
 	}
-	for _, s := range v.Services {
+	for _, s := range v.AllServices().With(spec.Exposed) {
 		check("service "+s.Spec.Name, s.Ports)
 	}
 	for _, s := range v.Sandboxes {

@@ -17,8 +17,7 @@ func FloatingTraffic(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	if v == nil {
 		return
 	}
-	for i := range v.Services {
-		s := &v.Services[i]
+	for _, s := range v.AllServices().With(spec.Exposed) {
 		network, ok := v.Network(s.Ingress)
 		if !ok {
 			continue

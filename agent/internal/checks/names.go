@@ -23,7 +23,7 @@ func nameFindings(o *doctor.Cluster) []doctor.Finding {
 		return []doctor.Finding{doctor.Warn("can't read the managers' lists: "+err.Error(), "upgrade Shoal on this node")}
 	}
 	var out []doctor.Finding
-	for _, c := range state.Clashes(a.Nodes, a.Networks, a.Services, a.Tasks) {
+	for _, c := range state.Clashes(a.Nodes, a.Networks, a.AllServices().Copies(), a.Tasks) {
 		out = append(out, doctor.Warn(c, "create it again with another name"))
 	}
 	if out == nil {

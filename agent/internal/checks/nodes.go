@@ -49,9 +49,9 @@ func (x Nodes) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	case !snap.Synced:
 		r.Add("gossip", doctor.Warn("no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp only between the nodes", n.Self.GossipPort, n.Self.GossipPort)))
 	case n.Assignment().IsLarge():
-		r.Add("gossip", doctor.OK(fmt.Sprintf("large cluster: %d partners, %d endpoints", others, len(snap.Endpoints))))
+		r.Add("gossip", doctor.OK(fmt.Sprintf("large cluster: %d partners, %d endpoints", others, len(snap.AllEndpoints().All()))))
 	default:
-		r.Add("gossip", doctor.OK(fmt.Sprintf("%d nodes, %d endpoints", len(snap.Members), len(snap.Endpoints))))
+		r.Add("gossip", doctor.OK(fmt.Sprintf("%d nodes, %d endpoints", len(snap.Members), len(snap.AllEndpoints().All()))))
 	}
 }
 

@@ -30,6 +30,12 @@ func (f Form) Add(b []byte) []byte {
 	return append(b[:len(b)-len(f.bare)], f.member+hex.EncodeToString(sum[:])+f.end...)
 }
 
+// Of returns the sum that Add has put into b.
+func (f Form) Of(b []byte) string {
+	end := len(b) - len(f.end)
+	return string(b[end-hex.EncodedLen(sha256.Size) : end])
+}
+
 // Check returns an error unless a file ends with sum, and that is the checksum of the rest.
 func (f Form) Check(b []byte, sum string) error {
 	body, ok := bytes.CutSuffix(b, []byte(f.member+sum+f.end))

@@ -3,7 +3,10 @@ package claims
 
 import (
 	"cmp"
+	"iter"
 	"log/slog"
+	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -52,6 +55,7 @@ type claims struct {
 	mu        sync.Mutex
 	networks  map[string]bool // on this node, at the last View
 	known     map[claimKey]*claim
+	open      map[claimKey]bool    // of known, those that may be refused: all that weren't given when a View last asked
 	again     []claimKey           // given ones, the longest not asked about first
 	holders   map[holding]claimKey // who was given an address last, of those in known
 	answering bool                 // the managers have answered a question within claimGrace
@@ -76,7 +80,7 @@ type claim struct {
 	doubted bool   // it was given, and the managers deny it now: a rename is on its way
 	queued  bool   // it is in claims.again
 	kept    bool   // it is known from given.json, and no manager has answered since
-	look    uint64 // View that it was last in
+	look    uint64 // View that it was last in; present: it is in all, until it is dropped
 
 	before *spec.Endpoint // what was given before e changed, see standIn
 }
@@ -90,7 +94,8 @@ const (
 )
 
 func newClaims(self string, log *slog.Logger) *claims {
-	return &claims{wake: make(chan struct{}, 1), self: self, log: log, networks: map[string]bool{}, known: map[claimKey]*claim{}, holders: map[holding]claimKey{}, warned: map[string]time.Time{}}
+	return &claims{wake: make(chan struct{}, 1), self: self, log: log, networks: map[string]bool{}, known: map[claimKey]*claim{}, open: map[claimKey]bool{},
+		holders: map[holding]claimKey{}, warned: map[string]time.Time{}}
 }
 
 // refused tells whether an endpoint is to be left out of the View that is being made.
@@ -113,12 +118,35 @@ func (c *claims) refused(e spec.Endpoint) bool {
 		c.release(k, x)
 		x.e, x.verdict, x.doubted = e, pending, false
 	}
-	x.look = c.look
+	if x.look, c.open[k] = present, true; x.verdict == given {
+		delete(c.open, k)
+	}
 	if x.verdict == pending {
 		wake.Up(c.wake)
 		return c.answering && !x.early || c.held(k, x)
 	}
 	return x.verdict == wrong
+}
+
+const present = math.MaxUint64
+
+// dropped notes that the View that is being made doesn't ask about an endpoint any more.
+func (c *claims) dropped(e spec.Endpoint) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x := c.known[claimKey{e.Node, e.Task, e.Network}]; x != nil {
+		x.look = c.made
+	}
+}
+
+// unsettled returns the task, network and node of each endpoint that refused may judge otherwise than it last did.
+func (c *claims) unsettled() (out []spec.Endpoint) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for k := range c.open {
+		out = append(out, spec.Endpoint{Task: k.task, Network: k.network, Node: k.node})
+	}
+	return out
 }
 
 // held tells whether another has been given an address that k claims.
@@ -216,10 +244,11 @@ func (c *claims) take(old bool) (keys []claimKey, eps []spec.Endpoint) {
 	defer c.mu.Unlock()
 	add := func(k claimKey, x *claim) { keys, eps = append(keys, k), append(eps, x.e) }
 	perNode := map[string]int{}
-	for k, x := range c.known {
+	for k, x := range c.among(old) {
 		switch {
 		case old && x.look < c.made && !x.kept: // the newest View may be half made
 			delete(c.known, k)
+			delete(c.open, k)
 			c.release(k, x)
 		case len(keys) < claimBatch && perNode[k.node] < claimPerNode && (x.verdict == pending || old && (x.verdict == wrong || x.doubted)):
 			perNode[k.node]++
@@ -237,6 +266,20 @@ func (c *claims) take(old bool) (keys []claimKey, eps []spec.Endpoint) {
 		}
 	}
 	return keys, eps
+}
+
+// among yields all claims, or only the open ones.
+func (c *claims) among(all bool) iter.Seq2[claimKey, *claim] {
+	if all {
+		return maps.All(c.known)
+	}
+	return func(yield func(claimKey, *claim) bool) {
+		for k := range c.open {
+			if !yield(k, c.known[k]) {
+				return
+			}
+		}
+	}
 }
 
 // answered notes what the managers said, or with an error that they did not. It tells
@@ -266,7 +309,7 @@ func (c *claims) answered(keys []claimKey, eps []spec.Endpoint, no map[uint32]bo
 		case no[uint32(i)] && was == given && !x.doubted:
 			x.doubted = true
 		case no[uint32(i)]:
-			x.verdict, x.doubted = wrong, false
+			x.verdict, x.doubted, c.open[k] = wrong, false, true
 		default:
 			x.verdict, x.doubted = given, false
 		}
@@ -295,20 +338,20 @@ func (c *claims) rested(asked time.Time) {
 
 // disputed reports whether the managers have denied a claim.
 func (c *claims) disputed() bool {
-	return c.any(func(x *claim) bool { return x.doubted || x.verdict == wrong })
+	return c.any(true, func(x *claim) bool { return x.doubted || x.verdict == wrong })
 }
 
 // withheld reports whether an endpoint on one of the networks waits for the managers' verdict.
 func (c *claims) withheld(networks []string) bool {
-	return c.any(func(x *claim) bool {
+	return c.any(false, func(x *claim) bool {
 		return x.verdict == pending && c.answering && !x.early && x.look >= c.made && slices.Contains(networks, x.e.Network)
 	})
 }
 
-func (c *claims) any(is func(*claim) bool) bool {
+func (c *claims) any(all bool, is func(*claim) bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, x := range c.known {
+	for _, x := range c.among(all) {
 		if is(x) {
 			return true
 		}

@@ -34,6 +34,11 @@ func claimOf(node, task string) spec.Endpoint {
 // shows makes a View and tells which of the endpoints are in it.
 func (s *claimSim) shows(eps ...spec.Endpoint) (out []string) {
 	s.c.begin()
+	for _, x := range s.c.known {
+		if x.look == present {
+			s.c.dropped(x.e)
+		}
+	}
 	for _, e := range eps {
 		if !s.c.refused(e) {
 			out = append(out, e.Node+"/"+e.Task)
@@ -277,4 +282,28 @@ func TestClaimsOutlastTheAgent(t *testing.T) {
 	if _, ok := s.c.known[claimKey{"a", "5", "net"}]; ok {
 		t.Error("what nobody claims any more is remembered")
 	}
+}
+
+// TestUnsettled: a View that asks only about unsettled endpoints learns of each new verdict.
+func TestUnsettled(t *testing.T) {
+	s := newClaimSim(t)
+	unsettled := func() (out []string) {
+		for _, e := range s.c.unsettled() {
+			out = append(out, e.Node+"/"+e.Task)
+		}
+		return out
+	}
+	e := claimOf("b", "1")
+	s.shows(e)
+	s.want("without a verdict", unsettled(), "b/1")
+	s.ask(false, nil)
+	s.want("with a verdict that no View has", unsettled(), "b/1")
+	s.shows(e)
+	s.want("given", unsettled())
+	s.ask(true, nil, "b/1")
+	s.ask(true, nil, "b/1")
+	s.want("denied later", unsettled(), "b/1")
+	s.shows()
+	s.ask(true, nil)
+	s.want("gone", unsettled())
 }

@@ -51,6 +51,12 @@ func (v *Verifier) Begin() (refused func(spec.Endpoint) bool) {
 	return v.claims.refused
 }
 
+// Unsettled returns the keys of the endpoints that may be judged otherwise than when they were last asked about.
+func (v *Verifier) Unsettled() []spec.Endpoint { return v.claims.unsettled() }
+
+// Dropped takes an endpoint that was asked about, and is gone.
+func (v *Verifier) Dropped(e spec.Endpoint) { v.claims.dropped(e) }
+
 // End takes the View that Begin has started.
 func (v *Verifier) End(view *spec.View) { v.claims.end(view) }
 

@@ -246,7 +246,7 @@ func TestServes(t *testing.T) {
 		},
 	}
 	want := election.Input{Services: 5, Unreached: 2, Replicas: 2, Serves: 1, Refuses: 2}
-	if got := reachOf(v).serves(spec.Address{Name: "public"}, services, false); got != want {
+	if got := reachOf(v).serves(spec.Address{Name: "public"}, spec.NewCatalog(services).All(), false); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if v.Peers[0].Dark = true; !reachOf(v).broken {

@@ -56,7 +56,7 @@ func (k *Keeper) assess() {
 	}
 	r := reachOf(in.view)
 	for _, a := range k.addresses {
-		a.in = r.serves(a.Address, in.assigned.Services, in.proxy)
+		a.in = r.serves(a.Address, in.assigned.AllServices().With(spec.Exposed), in.proxy)
 		a.in.Nodes, a.in.MoveTo, a.in.Moves = nodes, a.MoveTo, a.Moves
 		a.in.Starting, a.in.Lagging = !in.wired, in.lagging
 		switch self := in.assigned.Node(k.cfg.Node); {

@@ -27,8 +27,8 @@ func reachOf(v *spec.View) reach {
 		}
 	}
 	r.broken = 2*len(dark) > probed
-	for i := range v.Endpoints {
-		if e := &v.Endpoints[i]; e.State == spec.EndpointActive && !dark[e.Node] {
+	for _, e := range v.AllEndpoints().All() {
+		if e.State == spec.EndpointActive && !dark[e.Node] {
 			if r.anywhere[e.Service] = true; e.Node == v.Self {
 				r.here[e.Service] = true
 			}
@@ -38,7 +38,7 @@ func reachOf(v *spec.View) reach {
 }
 
 // serves counts the services of an address that the node would answer. proxy tells whether its proxy serves.
-func (r reach) serves(a spec.Address, services []spec.Service, proxy bool) election.Input {
+func (r reach) serves(a spec.Address, services []*spec.Service, proxy bool) election.Input {
 	in := election.Input{Broken: r.broken}
 	own := func(answers bool) {
 		if answers {
@@ -48,8 +48,7 @@ func (r reach) serves(a spec.Address, services []spec.Service, proxy bool) elect
 		}
 	}
 	routes := false
-	for i := range services {
-		s := &services[i]
+	for _, s := range services {
 		has := func(mode string) bool {
 			return slices.ContainsFunc(s.Ports, func(p spec.Port) bool {
 				return p.Mode == mode && !p.Addr.IsValid() && (p.Floating == "" || p.Floating == a.Name)

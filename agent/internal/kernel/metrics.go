@@ -68,7 +68,7 @@ func collectVIPs(out metrics.Sink, v *spec.View, s vip.State) {
 		for _, n := range v.Networks {
 			networks[n.ID] = n.Name
 		}
-		for _, svc := range v.Services {
+		for _, svc := range v.AllServices().All() {
 			for _, a := range svc.VIPs {
 				for _, ip := range a.Addrs {
 					names[on{a.Network, ip}] = svc.Spec.Name

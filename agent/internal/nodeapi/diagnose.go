@@ -22,7 +22,7 @@ func (a *Server) Kernel(ctx context.Context, req *connect.Request[shoalv1.Kernel
 	}
 	owners := map[string]string{} // network and VIP → service
 	if assigned := a.cfg.Assignment(); assigned != nil {
-		for _, s := range assigned.Services {
+		for _, s := range assigned.AllServices().All() {
 			for _, v := range s.VIPs {
 				for _, ip := range v.Addrs {
 					owners[v.Network+" "+ip.String()] = s.ID

@@ -84,16 +84,10 @@ func (p *paths) follow(v *spec.View) {
 	for _, n := range v.Networks {
 		here[n.ID] = n.Driver != spec.DriverBridge
 	}
-	shares := map[string]bool{}
-	for i := range v.Endpoints {
-		if e := &v.Endpoints[i]; e.Node != v.Self && here[e.Network] {
-			shares[e.Node] = true
-		}
-	}
-	if len(v.Addresses) > 0 {
-		for _, x := range v.Peers {
-			shares[x.ID] = true
-		}
+	shares, endpoints := map[string]bool{}, v.AllEndpoints()
+	for _, x := range v.Peers {
+		shares[x.ID] = len(v.Addresses) > 0 ||
+			x.ID != v.Self && slices.ContainsFunc(endpoints.On(x.ID), func(e *spec.Endpoint) bool { return here[e.Network] })
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

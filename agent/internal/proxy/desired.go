@@ -51,8 +51,8 @@ func desire(r dataplane.Routing, was *desired) *desired {
 	if was != nil {
 		before = was.services
 	}
-	for i := range r.Assigned.Services {
-		if s := &r.Assigned.Services[i]; len(s.Spec.Routes) > 0 {
+	for _, s := range r.Assigned.AllServices().With(spec.Exposed) {
+		if len(s.Spec.Routes) > 0 {
 			d.add(v, s, before[s.ID])
 		}
 	}
@@ -118,9 +118,12 @@ func routesOf(s *spec.Service) *routes {
 // addReplicas lists the services' endpoints. Those that are not ready count as draining, so that the proxy keeps
 // their requests.
 func (d *desired) addReplicas(v *spec.View, vips vip.State) {
-	for _, list := range [][]spec.Endpoint{v.Endpoints, v.Away} {
-		for i := range list {
-			e := &list[i]
+	for _, r := range []*spec.Roster{v.AllEndpoints(), spec.NewRoster(v.Away)} {
+		var replicas []*spec.Endpoint
+		for id := range d.services {
+			replicas = append(replicas, r.Of(id)...)
+		}
+		for _, e := range replicas {
 			to := d.services[e.Service]
 			if to == nil || !to.out.IsValid() || d.tasks[e.Task] {
 				continue

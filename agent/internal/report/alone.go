@@ -1,7 +1,6 @@
 package report
 
 import (
-	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
@@ -18,11 +17,11 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 	if t.Service == "" || a == nil || time.Since(r.answered) < assignment.AloneAfter+a.ReportEvery()-assignment.ReportInterval || r.acked[t.ID].State.Ended() {
 		return 0, false
 	}
-	i := slices.IndexFunc(a.Services, func(s spec.Service) bool { return s.ID == t.Service })
-	if i < 0 {
+	s := a.AllServices().Get(t.Service)
+	if s == nil {
 		return 0, false
 	}
-	sp := a.Services[i].Spec
+	sp := s.Spec
 	return sp.RestartWaitAfter(end.State, t.Attempt+1),
 		sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
 }

@@ -43,7 +43,7 @@ func faultsOf(a *assignment.Assignment, failed []reconcile.ObjectStatus) []*shoa
 func faultOf(a *assignment.Assignment, o objects.Owner) string {
 	switch o.Kind {
 	case objects.Service:
-		if slices.ContainsFunc(a.Services, func(s spec.Service) bool { return s.ID == o.ID }) {
+		if a.AllServices().Get(o.ID) != nil {
 			return o.ID
 		}
 	case objects.Task:

@@ -20,7 +20,7 @@ type Listeners struct {
 // Report adds the findings to a report.
 func (l *Listeners) Report(req *shoalv1.ReportRequest) {
 	if a := l.Assignment(); l.Reader != nil && a.Known() {
-		assigned := findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.Services}
+		assigned := findings.Assigned{Index: a.Index, Networks: a.Networks, Services: a.AllServices()}
 		req.Findings = l.watch.Look(l.Reader, assigned, l.Tasks(), time.Now())
 	}
 }

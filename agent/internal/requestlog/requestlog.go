@@ -95,7 +95,7 @@ func (l *Log) countRequests(service string, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	refused := map[string]map[netip.Addr]uint64{} // by network; nil: it can't be read
-	for _, s := range a.Services {
+	for _, s := range a.AllServices().All() {
 		if service != "" && s.ID != service {
 			continue
 		}

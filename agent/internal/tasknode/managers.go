@@ -47,12 +47,8 @@ func (n *Node) TemplateContext(t spec.Task) (spec.TemplateContext, error) {
 	if t.Service == "" {
 		return spec.NewTemplateContext(spec.Service{}, node, t), nil
 	}
-	if a := n.cfg.Assignment(); a != nil {
-		for _, s := range a.Services {
-			if s.ID == t.Service {
-				return spec.NewTemplateContext(s, node, t), nil
-			}
-		}
+	if s := n.cfg.Assignment().AllServices().Get(t.Service); s != nil {
+		return spec.NewTemplateContext(*s, node, t), nil
 	}
 	return spec.TemplateContext{}, fmt.Errorf("can't expand the templates of task %s: this node doesn't know its service", t.Name)
 }

@@ -108,8 +108,8 @@ func (n *Node) say() {
 
 // Served implements runner.Node, as far as is known here.
 func (n *Node) Served(t spec.Task) bool {
-	return slices.ContainsFunc(n.cfg.Gossip.Snapshot().Endpoints, func(e spec.Endpoint) bool {
-		return e.Service == t.Service && e.Task != t.ID && e.State == spec.EndpointActive
+	return slices.ContainsFunc(n.cfg.Gossip.Snapshot().AllEndpoints().Of(t.Service), func(e *spec.Endpoint) bool {
+		return e.Task != t.ID && e.State == spec.EndpointActive
 	})
 }
 

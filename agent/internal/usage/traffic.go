@@ -103,12 +103,7 @@ func (c *Traffic) Collect(out metrics.Sink) {
 	for _, s := range spec.TaskStates() {
 		states[s] = 0
 	}
-	services := map[string]string{}
-	if a := c.Assignment(); a != nil {
-		for _, s := range a.Services {
-			services[s.ID] = s.Spec.Name
-		}
-	}
+	services := c.Assignment().AllServices()
 	var tasks []taskFlow
 	names := map[string]bool{}
 	for id, st := range c.Tasks.Statuses() {
@@ -123,9 +118,11 @@ func (c *Traffic) Collect(out metrics.Sink) {
 		}
 		label := noService
 		if t.Service != "" {
-			if label = services[t.Service]; label == "" {
+			s := services.Get(t.Service)
+			if s == nil {
 				continue // it goes with its service
 			}
+			label = s.Spec.Name
 			names[label] = true
 		}
 		tasks = append(tasks, taskFlow{id, label, fl})

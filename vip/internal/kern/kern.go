@@ -111,11 +111,15 @@ func Addrs(n vip.Network) (map[netip.Addr]bool, error) {
 	}
 	out := map[netip.Addr]bool{}
 	for _, a := range list {
-		if ip := a.Addr(); a.IsSingleIP() && (a.Label == Label || ip.Is6() && n.Contains(ip)) {
-			out[ip] = true
+		if isVIP(n, a) {
+			out[a.Addr()] = true
 		}
 	}
 	return out, nil
+}
+
+func isVIP(n vip.Network, a nl.Addr) bool {
+	return a.Dev == nl.Loopback && a.IsSingleIP() && (a.Label == Label || a.Addr().Is6() && n.Contains(a.Addr()))
 }
 
 func loAddr(a netip.Addr) *netlink.Addr {

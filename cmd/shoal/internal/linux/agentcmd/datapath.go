@@ -60,7 +60,7 @@ func pickDataPath(want string, notices *nl.Notices, log *slog.Logger) (vip.Datap
 		if err := ipvs.Probe(); err != nil {
 			return nil, "", fmt.Errorf("data path ipvs: %w: use --data-path nft, or auto", err)
 		}
-		return ipvs.New(ipvs.Config{Log: log}), "set with --data-path", nil
+		return ipvs.New(ipvs.Config{Log: log, Notices: notices}), "set with --data-path", nil
 	case "nft":
 		if err := nft.Probe(); err != nil {
 			return nil, "", fmt.Errorf("data path nft: %w", err)
@@ -69,7 +69,7 @@ func pickDataPath(want string, notices *nl.Notices, log *slog.Logger) (vip.Datap
 	case "auto":
 		ipvsErr := ipvs.Probe()
 		if ipvsErr == nil {
-			return ipvs.New(ipvs.Config{Log: log}), "the kernel has IPVS", nil
+			return ipvs.New(ipvs.Config{Log: log, Notices: notices}), "the kernel has IPVS", nil
 		}
 		if err := nft.Probe(); err != nil {
 			return nil, "", fmt.Errorf("no VIP data path works here: ipvs: %w; nft: %w", ipvsErr, err)

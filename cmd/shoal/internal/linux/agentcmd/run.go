@@ -25,8 +25,8 @@ import (
 	"github.com/shoalnet/shoal/internal/nl"
 	proxyprocess "github.com/shoalnet/shoal/internal/proxy/process"
 	slotsnft "github.com/shoalnet/shoal/internal/proxy/slots/nft"
+	"github.com/shoalnet/shoal/internal/trim"
 	"github.com/shoalnet/shoal/internal/walk"
-	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/vxlan"
 	policynft "github.com/shoalnet/shoal/policy/nft"
 	"github.com/shoalnet/shoal/requests/kernel"
@@ -42,7 +42,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	if err := vxlan.Probe(); err != nil {
 		return err
 	}
-	notices, err := nl.Listen("", overlay.VIPLabel)
+	notices, err := nl.Listen("")
 	if err != nil {
 		// Then everything is read in every pass.
 		cfg.Log.Warn("can't subscribe to kernel notifications; the agent will use more CPU", "error", err)
@@ -153,6 +153,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
+	wg.Go(func() { trim.Run(ctx) })
 	if eng != nil {
 		wg.Go(func() { eng.Run(ctx) })
 	}

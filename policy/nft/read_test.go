@@ -1,0 +1,61 @@
+package nft
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/policy"
+)
+
+// TestReadsByNotices: a Dataplane that reads only what notices name finds what a new one finds.
+func TestReadsByNotices(t *testing.T) {
+	needKernel(t)
+	w, r := newWorld(t, services[0], services[1], services[2]), rand.New(rand.NewPCG(1, 0))
+	notices, err := nl.Listen("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer notices.Close()
+	w.data[0] = New(Config{Notices: notices})
+	agree := func(after string, want policy.State) {
+		t.Helper()
+		var found [2]policy.Network
+		for i, d := range []*Dataplane{w.data[0], New(Config{})} {
+			have, err := d.Observe(t.Context(), want)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if found[i] = have.Networks[0]; found[i].Fault != "" {
+				found[i].Fault = "one of them"
+			}
+		}
+		if !found[0].Equal(found[1]) {
+			t.Fatalf("after %s:\n%+v\nwant:\n%+v", after, found[0], found[1])
+		}
+	}
+	a, own := w.ends[0].addrs[0], services[0]
+	damages := []string{
+		"flush map T to", "flush map T answer", "flush set T tasks", "flush set T svc-" + own, "flush chain T to-" + own,
+		"flush chain T answer-" + own, "insert rule T from-gone accept", "add chain T to-nobody", "flush chain T policy",
+		"add set T svc-nobody { type ipv4_addr; elements = { 10.0.0.1 }; }", fmt.Sprintf("delete element T from { %s }", a),
+		"add element T to { 10.9.9.9 : jump to-gone }", "add element T from { 10.9.9.9 : accept }",
+	}
+	for step := range 4 * len(damages) {
+		m := random(r)
+		if m.net.Policy = network.Policy; step%8 > 3 {
+			m.net.Policy = "deny"
+		}
+		v := w.view(0, m.net, m.services[:2+r.IntN(2)])
+		agree("a change of what is wanted", policy.Desired(v))
+		w.apply(0, v)
+		agree("a pass", policy.Desired(v))
+		damage := strings.Replace(damages[step%len(damages)], " T ", " inet "+policy.Table+" ", 1)
+		_ = exec.Command("ip", "netns", "exec", w.netns(0), "nft", damage).Run() // these rules may lack the object
+		agree(damage, policy.Desired(v))
+		w.apply(0, v)
+	}
+}
