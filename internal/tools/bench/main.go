@@ -6,7 +6,8 @@
 //	go run ./internal/tools/bench -bin bin -data-path nft
 //	go run ./internal/tools/bench -overlay -rounds 9 -fast-path off
 //	go run ./internal/tools/bench -names
-//	go run ./internal/tools/bench -scale 0,200,500,2000
+//	go run ./internal/tools/bench -scale 0,200,2000,10000
+//	go run ./internal/tools/bench -endpoints 0,10000
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
 //	go run ./internal/tools/bench -failover
@@ -54,7 +55,8 @@ func main() {
 	flag.BoolVar(&b.compare, "compare", true, "with -overlay: measure plain VXLAN and Docker's overlay, too")
 	flag.BoolVar(&b.streams, "streams", true, "without -overlay: measure traffic between tasks, too")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
-	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,500,2000")
+	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,2000,10000")
+	endpoints := flag.String("endpoints", "", "measure one more service in one node's data plane, with so many services of 5 replicas on other nodes: 0,10000")
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
@@ -91,12 +93,9 @@ func main() {
 	case *onlyVolumes:
 		err = b.volumes()
 	case *scale != "":
-		var counts []int
-		if err = json.Unmarshal([]byte("["+*scale+"]"), &counts); err != nil {
-			err = fmt.Errorf("-scale %s: want numbers with commas between, like 0,200,500", *scale)
-		} else {
-			err = b.scale(counts)
-		}
+		err = withCounts(*scale, b.scale)
+	case *endpoints != "":
+		err = withCounts(*endpoints, b.endpoints)
 	default:
 		err = b.run()
 	}
@@ -104,6 +103,15 @@ func main() {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
+}
+
+// withCounts calls fn with the numbers of a flag.
+func withCounts(list string, fn func([]int) error) error {
+	var counts []int
+	if json.Unmarshal([]byte("["+list+"]"), &counts) != nil {
+		return fmt.Errorf("%s: want numbers with commas between, like 0,200,500", list)
+	}
+	return fn(counts)
 }
 
 func (b *bench) shoal(args ...string) (string, error) {

@@ -1,21 +1,48 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Of the services that are there already this many have a replica that runs, which is a
 // shim and a program on one of the three nodes; the others have none.
 const scaleTasks = 200
+
+// extra is a setting that some more services have beside the plain ones, and the measured service, too.
+type extra struct {
+	name   string
+	count  int
+	adjust func(i int, s *shoalv1.ServiceSpec)
+	flags  []string // of the measured service
+}
+
+// extras are measured with the largest number of services. They are a tenth and a fifth of that.
+func extras(services int) []extra {
+	return []extra{
+		{"with a published port", services / 10, func(i int, s *shoalv1.ServiceSpec) {
+			s.Ports = []*shoalv1.Port{{Published: uint32(10000 + i), Target: 80, Protocol: spec.TCP, Mode: spec.PortIngress}}
+		}, []string{"-p", "8080:80"}},
+		{"with rules", services / 5, func(i int, s *shoalv1.ServiceSpec) {
+			s.AllowFrom = []string{fmt.Sprintf("s%d:80", i)}
+		}, []string{"--allow-from", "s0:80"}},
+	}
+}
 
 // scale measures what one more service costs, and what agents cost that have nothing to
 // do, with so many services there.
@@ -35,19 +62,78 @@ func (b *bench) scale(counts []int) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| services, tasks | one more, to 1/1 running, s | to its acknowledgement (0 replicas), s | its CPU of each agent, s | idle agents, %% of a core | leader, %% | memory of an agent, MB |\n|---|---|---|---|---|---|---|\n")
-	have := 0
+	fmt.Print("| services, tasks | one more, to 1/1 running, s | ratio | its CPU of each agent, s | ratio | " +
+		"to its acknowledgement (0 replicas), s | idle agents, % of a core | leader, % | memory of an agent, MB |\n" +
+		"|---|---|---|---|---|---|---|---|---|\n")
+	var first cost
+	row := func(name string, flags ...string) error {
+		c, err := b.cost(name, nodes, flags)
+		if err != nil {
+			return err
+		}
+		if first.running == 0 {
+			first = c
+		}
+		fmt.Printf("| %s | %.2f | %.2f | %.3f | %.2f | %.2f | %.1f, %.1f | %.1f | %.0f |\n", name, c.running, c.running/first.running,
+			c.cpu, c.cpu/first.cpu, c.told, c.idle[1], c.idle[2], c.idle[0], c.memory)
+		return nil
+	}
+	api, have := client.New(nodes[0].Socket), 0
 	for _, n := range counts {
-		if err := b.fill(have, n); err != nil {
+		if err := b.fill(api, have, n); err != nil {
 			return err
 		}
 		have = max(have, n)
-		if err := b.scaleRow(n, nodes); err != nil {
+		if err := row(fmt.Sprintf("%d, %d", n, min(n, scaleTasks))); err != nil {
+			return err
+		}
+	}
+	for _, x := range extras(have) {
+		if err := b.with(api, x, func() error { return row(fmt.Sprintf("and %d %s", x.count, x.name), x.flags...) }); err != nil {
 			return err
 		}
 	}
 	fmt.Println()
 	return nil
+}
+
+// with calls fn while the services of an extra exist.
+func (b *bench) with(api *client.Client, x extra, fn func() error) error {
+	if x.count == 0 {
+		return nil
+	}
+	say("%d services %s", x.count, x.name)
+	name := func(i int) string { return fmt.Sprintf("x%d", i) }
+	err := several(0, x.count, func(ctx context.Context, i int) error {
+		s := b.serviceSpec(name(i), 0)
+		x.adjust(i, s)
+		_, err := api.CreateService(ctx, s)
+		return err
+	})
+	if err == nil {
+		err = fn()
+	}
+	if err != nil {
+		return err
+	}
+	return several(0, x.count, func(ctx context.Context, i int) error {
+		_, err := api.Control.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: name(i)}))
+		return err
+	})
+}
+
+// several calls fn for a range of numbers, some at a time.
+func several(from, to int, fn func(ctx context.Context, i int) error) error {
+	calls, ctx := errgroup.WithContext(context.Background())
+	calls.SetLimit(32)
+	for i := from; i < to && ctx.Err() == nil; i++ {
+		calls.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			return fn(ctx, i)
+		})
+	}
+	return calls.Wait()
 }
 
 // nodes are the lab's, the leader (node1, which made the cluster) first.
@@ -63,36 +149,20 @@ func (b *bench) nodes() ([]lab.Node, error) {
 }
 
 // fill makes services until there are n.
-func (b *bench) fill(have, n int) error {
+func (b *bench) fill(api *client.Client, have, n int) error {
 	if n <= have {
 		return nil
 	}
 	say("services %d to %d", have, n)
-	work := make(chan int)
-	var mu sync.Mutex
-	var errs []error
-	var wg sync.WaitGroup
-	for range 4 {
-		wg.Go(func() {
-			for i := range work {
-				replicas := "0"
-				if i < scaleTasks {
-					replicas = "1"
-				}
-				if _, err := b.on("node1", b.create(fmt.Sprintf("s%d", i), replicas, "-d")...); err != nil {
-					mu.Lock()
-					errs = append(errs, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	for i := have; i < n; i++ {
-		work <- i
-	}
-	close(work)
-	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
+	err := several(have, n, func(ctx context.Context, i int) error {
+		s := b.serviceSpec(fmt.Sprintf("s%d", i), 0)
+		if i < scaleTasks {
+			s.Replicas = 1
+		}
+		_, err := api.CreateService(ctx, s)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	want := strconv.Itoa(min(n, scaleTasks))
@@ -107,75 +177,92 @@ func (b *bench) fill(have, n int) error {
 	}
 }
 
-func (b *bench) create(name, replicas string, flags ...string) []string {
-	return append(append([]string{"shoal", "svc", "create", "-q", "--name", name, "--replicas", replicas, "--network", "app"}, flags...),
-		"--", filepath.Join(b.bin, "whoami"), "-http", ":80", "-udp", "", "-tcp", "")
+func (b *bench) whoami() []string {
+	return []string{filepath.Join(b.bin, "whoami"), "-http", ":80", "-udp", "", "-tcp", ""}
 }
 
-func (b *bench) scaleRow(n int, nodes []lab.Node) error {
+func (b *bench) serviceSpec(name string, replicas int32) *shoalv1.ServiceSpec {
+	return &shoalv1.ServiceSpec{Name: name, Replicas: replicas, Networks: []*shoalv1.NetworkAttachment{{Network: "app"}},
+		Task: &shoalv1.TaskSpec{Command: b.whoami()}}
+}
+
+// cost is one row of the run scale. Times are medians in seconds.
+type cost struct {
+	running, told, cpu float64
+	idle               []float64 // percent of a core, by node
+	memory             float64   // of the largest idle agent, MB
+}
+
+// settleTime is how long it takes until what the last changes brought is over.
+func (b *bench) settleTime() time.Duration { return time.Duration(6*b.seconds) * time.Second }
+
+// idleTime is for how long an idle agent is measured.
+func (b *bench) idleTime() time.Duration { return time.Duration(15*b.seconds) * time.Second }
+
+func (b *bench) cost(name string, nodes []lab.Node, flags []string) (c cost, err error) {
 	var pids []int
 	for _, n := range nodes {
 		pids = append(pids, n.PID)
 	}
-	// As on a node of its own: `lab exec` is a process more, and takes 14 ms.
-	typed := func(args []string) error {
-		_, err := b.shoal(append([]string{"--socket", nodes[0].Socket}, args[1:]...)...)
+	// used returns the CPU time of each agent while fn runs.
+	used := func(fn func() error) ([]float64, error) {
+		before, err := cpuTimes(pids)
+		if err != nil {
+			return nil, err
+		}
+		if err := fn(); err != nil {
+			return nil, err
+		}
+		after, err := cpuTimes(pids)
+		for i := range after {
+			after[i] -= before[i]
+		}
+		return after, err
+	}
+	// As on a node of its own: `lab exec` is a process more.
+	create := func(took *[]float64, name, replicas string, flags []string) error {
+		start := time.Now()
+		_, err := b.shoal(slices.Concat([]string{"--socket", nodes[0].Socket, "svc", "create", "-q", "--name", name,
+			"--replicas", replicas, "--network", "app"}, flags, []string{"--"}, b.whoami())...)
+		*took = append(*took, time.Since(start).Seconds())
 		return err
 	}
-	time.Sleep(5 * time.Second) // what the last changes brought is over
-	begin, err := cpuTimes(pids)
-	if err != nil {
-		return err
+	// This one runs only when the nodes have caught up with those before.
+	if err := create(new([]float64), "first", "1", flags); err != nil {
+		return c, err
 	}
-	at := time.Now()
-	time.Sleep(time.Duration(5*b.seconds) * time.Second)
-	wall := time.Since(at).Seconds()
-	end, err := cpuTimes(pids)
-	if err != nil {
-		return err
+	if _, err := b.on("node1", "shoal", "svc", "rm", "first"); err != nil {
+		return c, err
 	}
-	var idle []float64
-	for i, c := range end {
-		idle = append(idle, 100*(c-begin[i])/wall)
+	time.Sleep(b.settleTime())
+	if c.idle, err = used(func() error { time.Sleep(b.idleTime()); return nil }); err != nil {
+		return c, err
+	}
+	for i, pid := range pids {
+		c.idle[i] *= 100 / b.idleTime().Seconds()
+		c.memory = max(c.memory, float64(rss(pid))/1e6)
 	}
 	var running, told, cpu []float64
 	for r := range 2*b.rounds + 1 {
-		say("%d services: one more, round %d", n, r+1)
-		before, err := cpuTimes(pids)
+		say("%s: one more, round %d", name, r+1)
+		each, err := used(func() error {
+			defer time.Sleep(time.Second)
+			return create(&running, "more", "1", flags)
+		})
 		if err != nil {
-			return err
+			return c, err
 		}
-		start := time.Now()
-		if err := typed(b.create("more", "1")); err != nil {
-			return err
+		cpu = append(cpu, (each[0]+each[1]+each[2])/3)
+		if err := create(&told, "none", "0", nil); err != nil {
+			return c, err
 		}
-		running = append(running, time.Since(start).Seconds())
-		time.Sleep(time.Second)
-		after, err := cpuTimes(pids)
-		if err != nil {
-			return err
-		}
-		each := 0.0
-		for i := range after {
-			each += (after[i] - before[i]) / float64(len(pids))
-		}
-		cpu = append(cpu, each)
-		start = time.Now()
-		if err := typed(b.create("none", "0")); err != nil {
-			return err
-		}
-		told = append(told, time.Since(start).Seconds())
 		if _, err := b.on("node1", "shoal", "svc", "rm", "more", "none"); err != nil {
-			return err
+			return c, err
 		}
 		time.Sleep(time.Second)
 	}
-	mem := 0.0
-	for _, pid := range pids {
-		mem = max(mem, float64(rss(pid))/1e6)
-	}
-	fmt.Printf("| %d, %d | %.2f | %.2f | %.3f | %.1f, %.1f | %.1f | %.0f |\n", n, min(n, scaleTasks), median(running), median(told), median(cpu), idle[1], idle[2], idle[0], mem)
-	return nil
+	c.running, c.told, c.cpu = median(running), median(told), median(cpu)
+	return c, nil
 }
 
 // cpuTimes are those of processes.
