@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,14 +56,14 @@ func (b Blob) Clone() Blob {
 
 // blobName is Docker's rule (swarmkit, validateConfigOrSecretName): letters, digits,
 // '-', '_' and '.', at most 64.
-var blobName = regexp.MustCompile(`^[A-Za-z0-9](?:[-_.A-Za-z0-9]{0,62}[A-Za-z0-9])?$`)
+var blobName = lazyPattern(`^[A-Za-z0-9](?:[-_.A-Za-z0-9]{0,62}[A-Za-z0-9])?$`)
 
 // Validate reports the first thing wrong.
 func (b Blob) Validate() error {
 	switch {
 	case b.Kind != KindSecret && b.Kind != KindConfig:
 		return fmt.Errorf("kind %q: use %s or %s", b.Kind, KindSecret, KindConfig)
-	case !blobName.MatchString(b.Name):
+	case !blobName().MatchString(b.Name):
 		return fmt.Errorf("%s name %q: use letters, digits, '-', '_' and '.', at most 64, beginning and ending with a letter or a digit", b.Kind, b.Name)
 	case b.Templating != "" && b.Templating != TemplatingGo:
 		return fmt.Errorf("%s %s: template driver %q: use %s", b.Kind, b.Name, b.Templating, TemplatingGo)

@@ -3,7 +3,6 @@ package spec
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -181,7 +180,7 @@ var ipcSysctls = []string{"kernel.msgmax", "kernel.msgmnb", "kernel.msgmni", "ke
 
 // imageRE is a reference: [HOST[:PORT]/]PATH[:TAG][@DIGEST], the grammar of
 // github.com/distribution/reference.
-var imageRE = regexp.MustCompile(`^(?:(?:[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?(?:\.[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)*|\[[0-9a-fA-F:]+\])(?::[0-9]+)?/)?` +
+var imageRE = lazyPattern(`^(?:(?:[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?(?:\.[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)*|\[[0-9a-fA-F:]+\])(?::[0-9]+)?/)?` +
 	`[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*(?::[\w][\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9]*:[0-9a-fA-F]{32,})?$`)
 
 // ValidateImage reports what is wrong with the name of an image.
@@ -193,9 +192,9 @@ func ValidateImage(ref string) error {
 		return fmt.Errorf("%q is a path, not an image: a program installed on the node goes after --, like: -- %s", ref, ref)
 	case len(ref) > 255+128+72:
 		return fmt.Errorf("image name %q… is too long", ref[:40])
-	case imageRE.MatchString(ref):
+	case imageRE().MatchString(ref):
 		return nil
-	case imageRE.MatchString(strings.ToLower(ref)):
+	case imageRE().MatchString(strings.ToLower(ref)):
 		return fmt.Errorf("image %q: repository names are lowercase", ref)
 	}
 	return fmt.Errorf("invalid image reference %q: want [HOST[:PORT]/]NAME[:TAG][@DIGEST]", ref)

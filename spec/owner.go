@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -95,7 +94,7 @@ func (t TaskSpec) validateOwner() error {
 const MaxIface = 65535
 
 // ifaceRE allows no dots, because an interface's name is part of the names of sysctls.
-var ifaceRE = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_-]{0,14}$`)
+var ifaceRE = lazyPattern(`^[a-zA-Z0-9][a-zA-Z0-9_-]{0,14}$`)
 
 // IfaceNumber returns N of an interface ethN. Other names need feature level 7.
 func IfaceNumber(name string) (int, bool) {
@@ -107,7 +106,7 @@ func IfaceNumber(name string) (int, bool) {
 // ValidateLink checks what is asked for of an attachment's interface: its name in the task and
 // its MAC address. Both may be empty.
 func (a NetworkAttachment) ValidateLink() error {
-	if a.Iface != "" && (!ifaceRE.MatchString(a.Iface) || slices.Contains([]string{"lo", "all", "default"}, a.Iface)) {
+	if a.Iface != "" && (!ifaceRE().MatchString(a.Iface) || slices.Contains([]string{"lo", "all", "default"}, a.Iface)) {
 		return fmt.Errorf("interface %q: use a name of up to 15 letters, digits, '-' and '_', like eth0 or net1", a.Iface)
 	}
 	if a.MAC != "" {

@@ -3,7 +3,6 @@ package spec
 import (
 	"fmt"
 	"math/big"
-	"regexp"
 	"strings"
 )
 
@@ -56,7 +55,7 @@ func (r Resources) PidsLimit() int64 {
 	return r.Pids
 }
 
-var cpuset = regexp.MustCompile(`^[0-9]{1,4}(-[0-9]{1,4})?(,[0-9]{1,4}(-[0-9]{1,4})?)*$`)
+var cpuset = lazyPattern(`^[0-9]{1,4}(-[0-9]{1,4})?(,[0-9]{1,4}(-[0-9]{1,4})?)*$`)
 
 // Validate reports the first thing wrong.
 func (r Resources) Validate() error {
@@ -96,7 +95,7 @@ func (r Resources) Validate() error {
 		return fmt.Errorf("limit of %d processes: use 1 and up, or -1 for no limit", r.Pids)
 	case r.CPUShares != 0 && (r.CPUShares < minShares || r.CPUShares > maxShares):
 		return fmt.Errorf("CPU shares of %d are out of range: use %d to %d", r.CPUShares, minShares, maxShares)
-	case r.CpusetCPUs != "" && !cpuset.MatchString(r.CpusetCPUs):
+	case r.CpusetCPUs != "" && !cpuset().MatchString(r.CpusetCPUs):
 		return fmt.Errorf("CPUs %q: want numbers and ranges, like 0-2,5", r.CpusetCPUs)
 	case r.OOMScoreAdj < -1000 || r.OOMScoreAdj > 1000:
 		return fmt.Errorf("OOM score adjustment of %d is out of range: use -1000 to 1000", r.OOMScoreAdj)

@@ -161,7 +161,7 @@ func (r Route) Canonical() (Route, error) {
 const maxHost = 253
 
 var (
-	hostPattern = regexp.MustCompile(`^(\*\.)?([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+	hostPattern = lazyPattern(`^(\*\.)?([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 	numericEnd  = regexp.MustCompile(`(^|\.)[0-9]+$`)
 )
 
@@ -173,7 +173,7 @@ func badHost(host string) error {
 // validateName checks all but the port. It uses no tables that may differ between managers.
 func (r Route) validateName() error {
 	switch {
-	case len(r.Host) > maxHost || !hostPattern.MatchString(r.Host):
+	case len(r.Host) > maxHost || !hostPattern().MatchString(r.Host):
 		return badHost(r.Host)
 	case numericEnd.MatchString(r.Host):
 		return fmt.Errorf("host %s is an address, and routes go by name: use a name, or publish a port", r.Host)

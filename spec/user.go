@@ -2,7 +2,6 @@ package spec
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -85,12 +84,12 @@ func (u User) HasRole(role string) bool {
 // Deploys reports whether a stack is among the user's.
 func (u User) Deploys(stack string) bool { return slices.Contains(u.Stacks, stack) }
 
-var userName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@+-]{0,63}$`)
+var userName = lazyPattern(`^[a-zA-Z0-9][a-zA-Z0-9_.@+-]{0,63}$`)
 
 // Validate reports the first thing that is wrong with the name and the rights.
 func (u User) Validate() error {
 	switch {
-	case !userName.MatchString(u.Name):
+	case !userName().MatchString(u.Name):
 		return fmt.Errorf("user name %.80q: use 1 to 64 letters, digits and characters of _.@+-, "+
 			"and begin with a letter or digit", u.Name)
 	case !u.HasRole(RoleView):

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,7 +16,7 @@ const (
 	maxPluginOptions = 64 << 10 // bytes of a volume's options
 )
 
-var pluginRE = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_./:@-]{0,199}$`)
+var pluginRE = lazyPattern(`^[a-zA-Z0-9][a-zA-Z0-9_./:@-]{0,199}$`)
 
 // VolumePlugin returns the name of the plugin that a volume driver stands for, or "" for the driver local.
 // Docker's stack files may add the tag of a managed plugin, which is left out if it is "latest".
@@ -30,7 +29,7 @@ func VolumePlugin(driver string) string {
 
 // ValidateVolumeDriver checks the name of a volume driver. "" stands for local.
 func ValidateVolumeDriver(driver string) error {
-	if driver != "" && (!pluginRE.MatchString(driver) || strings.Contains(driver, "..")) {
+	if driver != "" && (!pluginRE().MatchString(driver) || strings.Contains(driver, "..")) {
 		return fmt.Errorf("volume driver %q: use local, or the name of a volume plugin", driver)
 	}
 	return nil

@@ -133,7 +133,10 @@ func shimMain(args []string) int {
 	}
 	// One shim per task: it must be small more than fast.
 	goruntime.GOMAXPROCS(1)
-	debug.SetGCPercent(20)
+	time.AfterFunc(time.Second, func() { // not while the task starts
+		debug.SetGCPercent(20)
+		debug.FreeOSMemory()
+	})
 	// Nothing but its socket ends a shim, and its machine: not the terminal, nor a group's signal.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGPIPE)
 	ending := make(chan os.Signal, 1)
