@@ -33,6 +33,22 @@ func TestFastPathChangesOnlySpeed(t *testing.T) {
 		t.Skipf("the kernel has no fast path: %v", err)
 	}
 	t.Parallel()
+	compareFastPath(t, "tw", "auto")
+}
+
+// TestOlderFastPathsChangeOnlySpeed does the same with the parts that Linux 6.1 and 6.12 have.
+func TestOlderFastPathsChangeOnlySpeed(t *testing.T) {
+	long(t)
+	if err := tc.Probe(); err != nil {
+		t.Skipf("the kernel has no fast path: %v", err)
+	}
+	for _, version := range []string{"6.1", "6.12"} {
+		t.Run(version, func(t *testing.T) { compareFastPath(t, "to", version) })
+	}
+}
+
+// compareFastPath compares a value of --fast-path with off, in labs whose names have a prefix.
+func compareFastPath(t *testing.T, prefix, path string) {
 	seeds := cmp.Or(os.Getenv("SHOAL_TEST_SEEDS"), "1")
 	from, to, _ := strings.Cut(seeds, "-")
 	first, ferr := strconv.ParseUint(from, 10, 32)
@@ -42,7 +58,7 @@ func TestFastPathChangesOnlySpeed(t *testing.T) {
 	}
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			p := twins{T: t, seed: seed, on: newTwin(t, "auto"), off: newTwin(t, "off")}
+			p := twins{T: t, seed: seed, on: newTwin(t, prefix, path), off: newTwin(t, prefix, "off")}
 			p.inUse()
 			p.compareSockets()
 			p.compareDatagrams()
@@ -123,8 +139,8 @@ const (
 	routeOutside
 )
 
-func newTwin(t *testing.T, path string) *twin {
-	s := own(t, "tw"+path[:1], lab.Options{Nodes: 2, AgentArgs: []string{"--fast-path=" + path}})
+func newTwin(t *testing.T, prefix, path string) *twin {
+	s := own(t, prefix+path[:1], lab.Options{Nodes: 2, AgentArgs: []string{"--fast-path=" + path}})
 	w := &twin{site: s, path: path, listeners: map[string]*net.TCPListener{}}
 	s.ok("node1", "shoal net create --subnet 10.83.0.0/24 --subnet fd83::/64 app")
 	s.whoami("web", 1, fmt.Sprintf("--network app --constraint node.name==node2 -p %d:%d -p %[1]d:%d/udp", twinPublished, twinPort))
@@ -226,12 +242,18 @@ func (p twins) inUse() {
 			}
 			forwarded, tunneled = w.forwarded()-forwarded, w.tunneled()-tunneled
 			socket := w.shell(w.routes[routeVIP].client, "ss -Htn src "+c.client.LocalAddr().String())
-			if forwarded < rounds != on || tunneled < rounds != (on && tc.CanBypass()) || strings.Contains(socket, w.routes[routeVIP].to.String()) == sockets {
+			if forwarded < rounds != on || tunneled < rounds != w.bypasses() || strings.Contains(socket, w.routes[routeVIP].to.String()) == sockets {
 				return fmt.Errorf("--fast-path %s: of %d messages the rules got %d packets and the VXLAN devices %d, and ss says %s", w.path, 2*rounds, forwarded, tunneled, socket)
 			}
 			return nil
 		})
 	}
+}
+
+// bypasses reports whether the lab should have the host bypass.
+func (w *twin) bypasses() bool {
+	lacks, _ := tc.LacksOf(w.path)
+	return w.path != "off" && !lacks.Here().Bypass
 }
 
 func (w *twin) info(node string) string {

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/shoalnet/shoal/fastpath/tc"
 )
 
 // shell runs commands in a namespace.
@@ -131,7 +129,7 @@ func (p twins) compareHost(s hostSetting) {
 // says waits until node1 gives a reason for its bypass to stand back; "": none.
 func (p twins) says(reason string) {
 	p.Helper()
-	for start := time.Now(); tc.CanBypass(); time.Sleep(50 * time.Millisecond) {
+	for start := time.Now(); p.on.bypasses(); time.Sleep(50 * time.Millisecond) {
 		info := p.on.info("node1")
 		if strings.Contains(info, reason) && strings.Contains(info, "because") == (reason != "") {
 			return

@@ -145,11 +145,15 @@ func (u usual) parts() {
 	if err != nil {
 		u.Fatal(err)
 	}
-	bypass := bytes.Contains(types, []byte("BPF_F_ADJ_ROOM_DECAP_L4_UDP"))
+	bypass := "too old for the host bypass"
+	if bytes.Contains(types, []byte("BPF_F_ADJ_ROOM_DECAP_L4_UDP")) {
+		bypass = "supports the host bypass;"
+	} else if bytes.Contains(types, []byte("BPF_TCX_INGRESS")) {
+		bypass = "supports the host bypass, except for large incoming packets"
+	}
 	info := u.ok("node1", "shoal info --format '{{.DataPath}} ({{.DataPathReason}}); {{.FastPath}} ({{.FastPathReason}})'")
 	u.Log(info)
-	for _, want := range []string{"ipvs (the kernel has IPVS); true (", "virtual IPs are balanced in sockets",
-		map[bool]string{true: "supports the host bypass", false: "too old for the host bypass"}[bypass]} {
+	for _, want := range []string{"ipvs (the kernel has IPVS); true (", "virtual IPs are balanced in sockets", bypass} {
 		if !strings.Contains(info, want) {
 			u.Errorf("shoal info lacks %q", want)
 		}

@@ -18,8 +18,10 @@ import (
 )
 
 // buildBusy returns a cluster whose programs follow all connections, as they do in a busy network.
-func buildBusy(t *testing.T) *cluster {
-	c := buildCluster(t, CanBypass())
+func buildBusy(t *testing.T) *cluster { return buildBusyLacking(t, Lacks{}) }
+
+func buildBusyLacking(t *testing.T, lacks Lacks) *cluster {
+	c := buildLacking(t, true, lacks)
 	for _, d := range c.nodes {
 		d.calm = 0
 	}
@@ -165,7 +167,7 @@ func TestConntrackTakesOver(t *testing.T) {
 func TestOnePortAgain(t *testing.T) {
 	for name, build := range map[string]func(*testing.T) *cluster{
 		"busy": buildBusy,
-		"calm": func(t *testing.T) *cluster { return buildCluster(t, CanBypass()) },
+		"calm": func(t *testing.T) *cluster { return buildLacking(t, true, Lacks{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := build(t)

@@ -7,11 +7,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/cilium/ebpf"
-	"github.com/cilium/ebpf/btf"
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -19,17 +17,6 @@ import (
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
 )
-
-// CanBypass reports whether the kernel supports the host bypass. Older kernels let a program remove
-// VXLAN's headers, but would later split the packet as if it still had them.
-func CanBypass() bool { return canBypass() }
-
-var canBypass = sync.OnceValue(func() bool {
-	types, err := btf.LoadKernelSpec()
-	var flags *btf.Enum
-	return err == nil && types.TypeByName("bpf_adj_room_flags", &flags) == nil &&
-		slices.Contains(flags.Values, btf.EnumValue{Name: "BPF_F_ADJ_ROOM_DECAP_L4_UDP", Value: 1 << 10})
-})
 
 // underlay is the device where VXLAN leaves the node. The zero value stands for no bypass.
 type underlay struct {
@@ -174,9 +161,6 @@ func (d *Dataplane) attachUnderlay(u underlay) error {
 		}
 		d.attached.links = append(d.attached.links, l)
 	}
-	if err := d.watchVisits(); err != nil {
-		return errors.Join(err, d.attached.close())
-	}
 	d.attached.to = u
 	return nil
 }
@@ -184,7 +168,7 @@ func (d *Dataplane) attachUnderlay(u underlay) error {
 // anyVNI stands for all networks.
 const anyVNI = 0
 
-// forgetPeers ends a network's bypass, and with it its visits. Nothing may learn its peers again.
+// forgetPeers ends a network's bypass. Nothing may learn its peers again.
 func (d *Dataplane) forgetPeers(vni uint32) error {
 	peers := d.maps["peers"]
 	if peers == nil {
@@ -213,10 +197,5 @@ func (d *Dataplane) forgetPeers(vni uint32) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	c, err := baseConstants()
-	if err != nil {
-		return err
-	}
-	time.Sleep(2 * c.jiffy) // each CPU keeps its copy of a peer for a jiffy
-	return d.visits.sweep(true)
+	return waitForPrograms() // each CPU keeps its copy of a peer for a jiffy
 }

@@ -29,8 +29,22 @@ func buildCluster(t *testing.T, bypass bool) *cluster {
 	if bypass && !CanBypass() {
 		t.Skip("the kernel has no host bypass")
 	}
+	return buildLacking(t, bypass, Lacks{})
+}
+
+// onEachKernel runs a test with all that this kernel has, and with what some older versions have.
+func onEachKernel(t *testing.T, test func(*testing.T, Lacks), versions ...string) {
+	t.Run("all", func(t *testing.T) { test(t, Lacks{}) })
+	for _, v := range versions {
+		if l, _ := LacksOf(v); l.Here() != (Lacks{}).Here() {
+			t.Run(v, func(t *testing.T) { test(t, l) })
+		}
+	}
+}
+
+func buildLacking(t *testing.T, bypass bool, lacks Lacks) *cluster {
 	c := &cluster{world: build(t, false)}
-	c.fast = true
+	c.fast, c.small = true, bypass && lacks.Here().Large
 	for i := range c.nodes {
 		c.sh(`ip -n @host%[1]d link add sho1 mtu 1450 up type veth peer name out mtu 1450 netns @net%[1]d
 			ip -n @host%[1]d addr add 169.254.176.0/31 dev sho1; ip -n @net%[1]d addr add 169.254.176.1/31 dev out
@@ -43,7 +57,7 @@ func buildCluster(t *testing.T, bypass bool) *cluster {
 				chain out { type filter hook output priority 0; udp dport 4789 counter name passed; }
 			}
 			.`, i+1)
-		c.nodes[i] = New(Config{Bypass: bypass, Host: fmt.Sprintf("%shost%d", c.prefix, i+1)})
+		c.nodes[i] = New(Config{Bypass: bypass, Lacks: lacks, Host: fmt.Sprintf("%shost%d", c.prefix, i+1)})
 		t.Cleanup(func() { _ = c.nodes[i].Close() })
 	}
 	c.settle()
@@ -82,9 +96,13 @@ const talkRounds = 200
 // talk sends talkRounds messages in each direction, in turn.
 func (w world) talk(client, server net.Conn) {
 	w.Helper()
+	most := 9000
+	if w.small {
+		most = 1300
+	}
 	for i := range talkRounds {
-		w.send(client, server, 1+i*97%9000)
-		w.send(server, client, 1+i*89%9000)
+		w.send(client, server, 1+i*97%most)
+		w.send(server, client, 1+i*89%most)
 	}
 }
 
@@ -141,7 +159,14 @@ func (w world) offloads(ns string, features map[string]bool) {
 // TestBypass: data arrives intact without the hosts' rules, also where packets are split, summed up
 // and joined as on a wire, and where only one node has the bypass.
 func TestBypass(t *testing.T) {
-	c := buildCluster(t, true)
+	if !CanBypass() {
+		t.Skip("the kernel has no host bypass")
+	}
+	onEachKernel(t, testBypass, "6.12")
+}
+
+func testBypass(t *testing.T, lacks Lacks) {
+	c := buildLacking(t, true, lacks)
 	transfer := func(hosts ...string) {
 		t.Helper()
 		for _, to := range []string{addrB, addrVIP} {

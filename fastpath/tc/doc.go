@@ -58,6 +58,8 @@
 // leads it to another device, shoal_learn sees no packet, and there is nothing to repeat. SYNs and
 // resets always take the kernel's way, so the host's rules decide on each connection.
 //
+// Older kernels have only a part of this, or none: see [Lacks].
+//
 // Where repeating would give another result, the bypass stands back in that direction (obstacles.go). The
 // agent finds filters that it would skip, and rules that have to see each packet. shoal_learn finds
 // rules that mark or classify packets, or treat some differently, and then nothing is sent for 30 s.
@@ -70,8 +72,8 @@
 // decides that by itself, and its program notes in an array how far each visit is.
 //
 // Rules of services need to know which side is the client. So the agent gives a
-// visit an entry in conntrack after one to two seconds, and before the bypass ends. A visit begins
-// only while the bypass works, so none begins without an agent. Visits of a killed agent
+// visit an entry in conntrack after one to two seconds, and before their programs go. A visit begins
+// only shortly after the agent has looked for such visits. Visits of a killed agent
 // continue. Conntrack picks them up later, and takes the side that speaks first for the client.
 //
 // NAT can't avoid the ports of visits. So a client that the rules have led to a server's port has no
@@ -92,8 +94,8 @@
 // # Who owns it
 //
 // A filter's name has a digest of the programs and their constants. So the next agent knows whether
-// a program is right, and replaces another in one step. The bypass ends with its agent, and the next
-// agent replaces the programs that used it. The kernel removes a filter with its device. An agent
+// a program is right, and replaces another in one step. The bypass and visits end with their agent,
+// and the next agent replaces the programs that used them. The kernel removes a filter with its device. An agent
 // without the fast path removes filters as strays (package overlay/vxlan). The filters keep the
 // maps of Sockets alive, and the next agent finds these by name.
 package tc

@@ -21,11 +21,12 @@ type fastCall struct {
 }
 
 type fastCopy struct {
-	_     structs.HostLayout
-	Jiffy uint64
-	Key   fastPeerKey
-	Ids   uint32
-	Peer  fastPeer
+	_           structs.HostLayout
+	Jiffy       uint64
+	BehindUntil uint64
+	Key         fastPeerKey
+	Ids         uint32
+	Peer        fastPeer
 }
 
 type fastPeer struct {
@@ -173,6 +174,7 @@ const (
 	fastMapStirred       = "stirred"
 	fastMapTreated       = "treated"
 	fastMapVisits        = "visits"
+	fastMapWatched       = "watched"
 	fastMapWelcomes      = "welcomes"
 	fastProgShoalCross   = "shoal_cross"
 	fastProgShoalFast    = "shoal_fast"
@@ -186,6 +188,7 @@ const (
 	fastVarCookie        = "cookie"
 	fastVarHalfClosedMs  = "half_closed_ms"
 	fastVarHasNat        = "has_nat"
+	fastVarHasVisits     = "has_visits"
 	fastVarHold          = "hold"
 	fastVarHostEnd       = "host_end"
 	fastVarHz            = "hz"
@@ -195,6 +198,7 @@ const (
 	fastVarNodeTable     = "node_table"
 	fastVarOpenMs        = "open_ms"
 	fastVarPort          = "port"
+	fastVarTakesLarge    = "takes_large"
 	fastVarUdpLeft       = "udp_left"
 	fastVarVni           = "vni"
 	fastVarVxlan         = "vxlan"
@@ -269,6 +273,7 @@ type fastMapSpecs struct {
 	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
 	Treated  *ebpf.MapSpec `ebpf:"treated"`
 	Visits   *ebpf.MapSpec `ebpf:"visits"`
+	Watched  *ebpf.MapSpec `ebpf:"watched"`
 	Welcomes *ebpf.MapSpec `ebpf:"welcomes"`
 }
 
@@ -282,6 +287,7 @@ type fastVariableSpecs struct {
 	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
 	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
 	HasNat       *ebpf.VariableSpec `ebpf:"has_nat"`
+	HasVisits    *ebpf.VariableSpec `ebpf:"has_visits"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
 	HostEnd      *ebpf.VariableSpec `ebpf:"host_end"`
 	Hz           *ebpf.VariableSpec `ebpf:"hz"`
@@ -291,6 +297,7 @@ type fastVariableSpecs struct {
 	NodeTable    *ebpf.VariableSpec `ebpf:"node_table"`
 	OpenMs       *ebpf.VariableSpec `ebpf:"open_ms"`
 	Port         *ebpf.VariableSpec `ebpf:"port"`
+	TakesLarge   *ebpf.VariableSpec `ebpf:"takes_large"`
 	UdpLeft      *ebpf.VariableSpec `ebpf:"udp_left"`
 	Vni          *ebpf.VariableSpec `ebpf:"vni"`
 	Vxlan        *ebpf.VariableSpec `ebpf:"vxlan"`
@@ -331,6 +338,7 @@ type fastMaps struct {
 	Stirred  *ebpf.Map `ebpf:"stirred"`
 	Treated  *ebpf.Map `ebpf:"treated"`
 	Visits   *ebpf.Map `ebpf:"visits"`
+	Watched  *ebpf.Map `ebpf:"watched"`
 	Welcomes *ebpf.Map `ebpf:"welcomes"`
 }
 
@@ -350,6 +358,7 @@ func (m *fastMaps) Close() error {
 		m.Stirred,
 		m.Treated,
 		m.Visits,
+		m.Watched,
 		m.Welcomes,
 	)
 }
@@ -364,6 +373,7 @@ type fastVariables struct {
 	Cookie       *ebpf.Variable `ebpf:"cookie"`
 	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
 	HasNat       *ebpf.Variable `ebpf:"has_nat"`
+	HasVisits    *ebpf.Variable `ebpf:"has_visits"`
 	Hold         *ebpf.Variable `ebpf:"hold"`
 	HostEnd      *ebpf.Variable `ebpf:"host_end"`
 	Hz           *ebpf.Variable `ebpf:"hz"`
@@ -373,6 +383,7 @@ type fastVariables struct {
 	NodeTable    *ebpf.Variable `ebpf:"node_table"`
 	OpenMs       *ebpf.Variable `ebpf:"open_ms"`
 	Port         *ebpf.Variable `ebpf:"port"`
+	TakesLarge   *ebpf.Variable `ebpf:"takes_large"`
 	UdpLeft      *ebpf.Variable `ebpf:"udp_left"`
 	Vni          *ebpf.Variable `ebpf:"vni"`
 	Vxlan        *ebpf.Variable `ebpf:"vxlan"`

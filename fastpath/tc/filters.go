@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
@@ -75,6 +76,14 @@ func (d device) program(side uint32, name string) ebpf.ProgramID {
 // has reports whether the device has a program of the name at these sides, and nothing else.
 func (d device) has(name string, sides []uint32) bool {
 	return len(d.filters) == len(sides) && !slices.ContainsFunc(sides, func(side uint32) bool { return d.program(side, name) == 0 })
+}
+
+// runs reports whether the device has a program whose name has a prefix, other than one name.
+func (d device) runs(prefix, except string) bool {
+	return slices.ContainsFunc(d.filters, func(f netlink.Filter) bool {
+		b, ok := f.(*netlink.BpfFilter)
+		return ok && strings.HasPrefix(b.Name, prefix+"-") && b.Name != except
+	})
 }
 
 // clear removes the filters at a side.

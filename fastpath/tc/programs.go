@@ -37,7 +37,8 @@ type constants struct {
 	openMS, halfClosedMS, calm  uint32
 	cookie                      uint64
 	port                        uint16
-	maySend                     bool
+	maySend, visits             bool
+	lacks                       Lacks
 	owner                       uint64        // Dataplane.id, if the programs need that Dataplane's maps
 	shared                      [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
 	jiffy                       time.Duration
@@ -61,6 +62,13 @@ func baseConstants() (constants, error) {
 	}
 	jiffy := time.Duration(res.Nano())
 	return constants{jiffy: jiffy, hold: uint32(max(hold/jiffy, 1))}, nil
+}
+
+// waitForPrograms waits until no program acts on what it has read in this jiffy.
+func waitForPrograms() error {
+	c, err := baseConstants()
+	time.Sleep(2 * c.jiffy)
+	return err
 }
 
 // readConstants reads what follows from the namespace's sysctls.
@@ -116,6 +124,7 @@ type programs struct {
 }
 
 func (d *Dataplane) programs(c constants) *programs {
+	c.lacks = d.cfg.Lacks
 	return &programs{constants: c, maps: d.maps, ofSockets: d.shared, types: btf.NewCache(), loaded: map[string]*ebpf.Program{}}
 }
 
@@ -166,6 +175,7 @@ func (ps *programs) load(name string) error {
 		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": ps.hasNAT(),
+		"has_visits": ps.visits, "takes_large": !ps.lacks.Large,
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)
@@ -178,7 +188,7 @@ func (ps *programs) load(name string) error {
 		return err
 	}
 	defer all.Close()
-	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "peers", "copies", "crossing", "paused", "treated", "stalls", "retries", socketMapServers, socketMapCalls} {
+	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "watched", "peers", "copies", "crossing", "paused", "treated", "stalls", "retries", socketMapServers, socketMapCalls} {
 		if existing[m] == nil {
 			ps.maps[m] = all.DetachMap(m)
 		}

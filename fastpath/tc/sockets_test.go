@@ -29,7 +29,7 @@ type balanced struct {
 }
 
 func buildBalanced(t *testing.T) *balanced {
-	b := &balanced{cluster: buildCluster(t, CanBypass())}
+	b := &balanced{cluster: buildLacking(t, true, Lacks{})}
 	b.replicas = map[string]*net.TCPListener{addrB: b.listen("b"), addrSpy: b.listen("spy")}
 	b.desired = fastpath.Sockets{Complete: true, Callers: []fastpath.Caller{{Netns: b.prefix + "a", Subnet: netip.MustParsePrefix("10.77.0.0/24"), VNI: 77}}}
 	b.sh(`ip -n @net1 route add unreachable 10.77.0.0/24
@@ -47,7 +47,7 @@ func (b *balanced) startAgent() {
 	} else if err != nil {
 		b.Fatal(err)
 	}
-	d := New(Config{Bypass: CanBypass(), Host: b.prefix + "host1", Sockets: s})
+	d := New(Config{Bypass: true, Host: b.prefix + "host1", Sockets: s})
 	b.Cleanup(func() { _, _ = s.Close(), d.Close() })
 	if err := b.nodes[0].Close(); err != nil {
 		b.Fatal(err)

@@ -27,7 +27,8 @@ import (
 // Config of a Dataplane. The zero value is ready.
 type Config struct {
 	Notices *nl.Notices // tell what changed; nil: everything is read in every Observe
-	Bypass  bool        // use the host bypass; it needs [CanBypass]
+	Bypass  bool        // use visits, and the host bypass if the kernel has it
+	Lacks   Lacks       // what to do without, beside what the kernel lacks
 	Host    string      // the node's network namespace; "": this process's
 	Sockets *Sockets    // nil: the node doesn't balance in sockets
 }
@@ -67,11 +68,12 @@ const sweepPeriod = 20 * time.Second
 
 // New returns a Dataplane. Whether the kernel can do it is told by [Probe].
 func New(cfg Config) *Dataplane {
+	cfg.Lacks = cfg.Lacks.Here()
 	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{},
 		visits: visits{networks: map[string]visited{}}}
 }
 
-// Close ends the host bypass, and hands its connections over to conntrack. The programs on Shoal's
+// Close ends the host bypass, and hands visits over to conntrack. The programs on Shoal's
 // own devices stay. The Dataplane can be used again.
 func (d *Dataplane) Close() error {
 	d.mu.Lock()
@@ -97,7 +99,7 @@ func Probe() error {
 		if err != nil {
 			return err
 		}
-		c.vxlan, c.wayOut, c.shared[0] = 1, 2, 1
+		c.vxlan, c.wayOut, c.shared[0], c.visits = 1, 2, 1, true
 		d := New(Config{})
 		ps := d.programs(c)
 		defer ps.close()
@@ -125,7 +127,7 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var addr netip.AddrPort
-	if d.cfg.Bypass {
+	if d.cfg.Bypass && !d.cfg.Lacks.Bypass {
 		addr = want.Underlay
 	}
 	if err := errors.Join(d.share(), d.readHost(addr)); err != nil {
@@ -180,11 +182,14 @@ type plan struct {
 func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
 	p.rescue = !p.fast && w.Sockets && d.shared != nil
-	p.calm, p.shared = d.calm, d.sharedIDs
+	p.calm, p.shared, p.lacks = d.calm, d.sharedIDs, d.cfg.Lacks
+	if p.visits = p.fast && w.Bypass && d.cfg.Bypass; p.visits {
+		p.owner = d.id
+	}
 	if end, ok := d.host.ends[at.outPeer]; ok {
 		p.end = &end
-		if p.fast && w.Bypass && d.host.underlay.index != 0 {
-			p.hostEnd, p.owner = uint32(at.outPeer), d.id
+		if p.visits && d.host.underlay.index != 0 {
+			p.hostEnd = uint32(at.outPeer)
 		}
 	}
 	return p
@@ -284,7 +289,18 @@ func (d *Dataplane) apply(w fastpath.Network) error {
 			return p.end.set(name, p.sides(*p.end), func(uint32) (*ebpf.Program, error) { return ps.get(progCross) })
 		})
 	}
-	inside := func() error { return nl.Do(w.Netns, func() error { return d.setInside(p, ps) }) }
+	inside := func() error {
+		// Visits go to conntrack while their programs still run. It would otherwise take a server for the client.
+		var before error
+		if !p.visits && slices.ContainsFunc(p.devices, func(dev device) bool { return dev.runs(reserved.FastPath, name) }) {
+			before = d.visits.pause()
+		}
+		err := errors.Join(before, nl.Do(w.Netns, func() error { return d.setInside(p, ps) }))
+		if p.visits {
+			err = errors.Join(err, d.watchVisits())
+		}
+		return err
+	}
 	if p.hostEnd == 0 {
 		slices.Reverse(p.devices)
 		return errors.Join(inside(), outside())
@@ -307,8 +323,7 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 	name, of := p.filter(), map[uint32]string{ingress: p.entry(), egress: progSend}
 	var errs []error
 	if p.hostEnd == 0 && p.vxlan != 0 {
-		// Visits go to conntrack while their programs still run. It would otherwise take a server for the
-		// client. The first device is the VXLAN device, whose egress program finds peers.
+		// The first device is the VXLAN device, whose egress program finds peers.
 		errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
 	}
 	for _, dev := range p.devices {

@@ -33,6 +33,7 @@ type world struct {
 	*testing.T
 	prefix string
 	fast   bool
+	small  bool // talk sends no large packets
 }
 
 const (
@@ -57,7 +58,7 @@ func build(t *testing.T, fast bool) world {
 		}
 		t.Skipf("no fast path here: %v", err)
 	}
-	w := world{t, nltest.Prefix(t, "fast"), fast}
+	w := world{t, nltest.Prefix(t, "fast"), fast, false}
 	for _, ns := range []string{"host1", "host2", "net1", "net2", "a", "spy", "b"} {
 		nltest.Add(t, w.prefix+ns)
 	}

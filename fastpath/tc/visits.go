@@ -9,6 +9,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/cilium/ebpf"
 	vnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -48,8 +49,12 @@ const awaited = 300
 // visitPeriod is the time between sweeps. The second sweep that finds a visit open hands it over.
 const visitPeriod = time.Second
 
+// visitLease is how long visits may begin after a sweep. So none begins long after its agent has ended.
+const visitLease = visitPeriod + visitPeriod/4
+
 // visits hands connections over to conntrack. Dataplane.mu guards it.
 type visits struct {
+	watched  *ebpf.Map // see bpf/visits.h; Dataplane.maps owns it
 	memory   []byte
 	all      []visit            // in memory
 	networks map[string]visited // by namespace
@@ -64,10 +69,10 @@ type visited struct {
 
 // watchVisits starts the sweeps, unless they run. Close ends them.
 func (d *Dataplane) watchVisits() error {
-	if d.visits.timer != nil {
+	m := d.maps["visits"]
+	if d.visits.timer != nil || m == nil { // no program was loaded
 		return nil
 	}
-	m := d.maps["visits"]
 	memory, err := unix.Mmap(m.FD(), 0, int(m.MaxEntries())*int(unsafe.Sizeof(visit{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return fmt.Errorf("map the table of new connections: %w", err)
@@ -77,11 +82,34 @@ func (d *Dataplane) watchVisits() error {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.visits.timer != nil {
-			_ = d.visits.sweep(false) // a visit that stays goes on working, until the next sweep
+			// A visit that stays goes on working, until the next sweep. Without a lease, conntrack gets the connections.
+			_, _ = d.visits.lease(), d.visits.sweep(false)
 			d.visits.timer.Reset(visitPeriod)
 		}
 	})
+	d.visits.watched = d.maps["watched"]
+	return d.visits.lease()
+}
+
+// lease lets visits begin until the next sweep is overdue.
+func (vs *visits) lease() error {
+	var now unix.Timespec
+	err := unix.ClockGettime(unix.CLOCK_MONOTONIC_COARSE, &now)
+	if err == nil {
+		err = vs.watched.Put(uint32(0), now.Nano()+int64(visitLease))
+	}
+	if err != nil {
+		return fmt.Errorf("let short connections skip conntrack: %w", err)
+	}
 	return nil
+}
+
+// pause hands all visits over. None begins before the next sweep.
+func (vs *visits) pause() error {
+	if vs.timer == nil {
+		return nil
+	}
+	return errors.Join(vs.watched.Put(uint32(0), int64(0)), waitForPrograms(), vs.sweep(true))
 }
 
 // close hands all visits over. No more may begin.
@@ -90,8 +118,8 @@ func (vs *visits) close() error {
 		return nil
 	}
 	vs.timer.Stop()
-	err := errors.Join(vs.sweep(true), unix.Munmap(vs.memory))
-	vs.memory, vs.all, vs.timer = nil, nil, nil
+	err := errors.Join(vs.pause(), unix.Munmap(vs.memory))
+	vs.watched, vs.memory, vs.all, vs.timer = nil, nil, nil, nil
 	return err
 }
 

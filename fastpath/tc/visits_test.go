@@ -17,9 +17,6 @@ func TestVisitLayout(t *testing.T) {
 }
 
 func buildVisited(t *testing.T) (*cluster, *net.TCPListener) {
-	if !CanBypass() {
-		t.Skip("the kernel has no host bypass")
-	}
 	c := buildBusy(t)
 	return c, c.listen("b")
 }
@@ -45,8 +42,11 @@ func (c *cluster) visit(l *net.TCPListener) (client, server *net.TCPConn) {
 
 // TestVisits: the server's node sees few packets of a client's many connections, and remembers none
 // for long.
-func TestVisits(t *testing.T) {
-	c, l := buildVisited(t)
+func TestVisits(t *testing.T) { onEachKernel(t, testVisits, "6.1") }
+
+func testVisits(t *testing.T, lacks Lacks) {
+	c := buildBusyLacking(t, lacks)
+	l := c.listen("b")
 	const n = 400
 	before := c.count("net2", "passed")
 	for i := range n {
@@ -116,10 +116,34 @@ func TestVisitsAreHandedOver(t *testing.T) {
 // TestVisitsWithoutPrograms: a visit continues if nobody hands it over.
 func TestVisitsWithoutPrograms(t *testing.T) {
 	c, l := buildVisited(t)
+	client, server := c.visit(l)
 	c.nodes[1].mu.Lock() // as if its agent was killed
 	defer c.nodes[1].mu.Unlock()
-	client, server := c.visit(l)
 	c.sh(`for dev in vx shpb out; do tc -n @net2 qdisc del dev $dev clsact; done`)
 	c.send(server, client, 1<<20)
 	c.send(client, server, 1<<20)
+}
+
+// TestVisitsNeedAnAgent: soon after the agent has stopped, the rules see each connection again.
+func TestVisitsNeedAnAgent(t *testing.T) {
+	c, l := buildVisited(t)
+	c.visit(l)
+	c.nodes[1].mu.Lock() // as if its agent was killed
+	defer c.nodes[1].mu.Unlock()
+	const n = 50
+	for start := time.Now(); ; {
+		before := c.count("net2", "passed")
+		for range n {
+			client, server, err := c.call(l)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.reset(client, server)
+		}
+		if seen := c.count("net2", "passed") - before; seen >= 2*n {
+			return
+		} else if time.Since(start) > 20*time.Second {
+			t.Fatalf("the rules saw %d packets of %d connections", seen, n)
+		}
+	}
 }

@@ -12,6 +12,7 @@ const volatile __u16 port;        // of VXLAN
 const volatile __u32 bypass_mark; // reserved.MarkBypass
 const volatile __u16 by_kernel;   // reserved.IndexBypass
 const volatile bool may_send;     // the underlay's device can send what encapsulate makes
+const volatile bool takes_large;  // the kernel has ADJ_ROOM_DECAP_L4_UDP
 
 // Marks tell the next program what to do with a packet. A veth clears marks and bpf_redirect_peer
 // doesn't, so nothing in another namespace can set them.
@@ -67,6 +68,7 @@ struct {
 // copies has peers as they were since the clock's last tick. An array is faster than a hash.
 struct copy {
 	__u64 jiffy;
+	__u64 behind_until; // jiffies: see stays_behind
 	struct peer_key key;
 	__u32 ids; // for the IP headers of packets to it
 	struct peer peer;
@@ -342,6 +344,19 @@ int shoal_learn(struct __sk_buff *skb)
 	return TC_ACT_UNSPEC;
 }
 
+// stays_behind tells whether a packet is left to a kernel without takes_large. If a program removed the
+// headers of a large packet there, the kernel would later split it as if it still had them. Data after a
+// large packet must not overtake it.
+static __always_inline bool stays_behind(struct __sk_buff *skb, const struct tunneled *t, struct copy *c, __u64 now)
+{
+	if (takes_large)
+		return false;
+	if (skb->gso_size)
+		c->behind_until = now + 2;
+	return now < c->behind_until &&
+	       (skb->gso_size || flags_of(&t->inner) & FIN || skb->len > sizeof(t->outer) + AT(tcp) + t->inner.tcp.doff * 4);
+}
+
 // shoal_receive is at the ingress of the underlay's device. It decapsulates what comes from where
 // the kernel sends a peer's packets to, while the kernel accepts that peer's packets.
 SEC("tcx/ingress")
@@ -351,12 +366,12 @@ int shoal_receive(struct __sk_buff *skb)
 	if (!t || skb->pkt_type != PACKET_HOST || !may_bypass(&t->inner))
 		return TC_ACT_UNSPEC;
 	const struct outer *o = &t->outer;
-	const struct copy *c = copy_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source, 0);
+	struct copy *c = copy_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source, 0);
 	if (!c)
 		return TC_ACT_UNSPEC;
 	const struct peer *p = &c->peer;
 	__u64 now = bpf_jiffies64();
-	if (now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex)
+	if (now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex || stays_behind(skb, t, c, now))
 		return TC_ACT_UNSPEC;
 	const struct outer *sent = (const void *)p->headers;
 	const __u16 *to = (const void *)t->inner.eth.h_dest;
@@ -372,7 +387,8 @@ int shoal_receive(struct __sk_buff *skb)
 	skb->cb[0] = WORD(to, 0);
 	skb->cb[1] = WORD(to, 4);
 	skb->cb[2] = WORD(to, 8);
-	if (bpf_skb_adjust_room(skb, -(int)sizeof(*o), BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | ADJ_ROOM_DECAP_L4_UDP))
+	if (bpf_skb_adjust_room(skb, -(int)sizeof(*o), BPF_ADJ_ROOM_MAC,
+				BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | (takes_large ? ADJ_ROOM_DECAP_L4_UDP : 0)))
 		return TC_ACT_UNSPEC;
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); // the device may have checked the outer checksum only
 	return cross(skb, p->host_end, RECEIVED);

@@ -68,7 +68,7 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 		}
 		if (!routed(skb, p, c, w) || !follow(ct, c, p))
 			return false;
-		if (!c->assured && (p->bypassed || p->from != vxlan) && !c->mark && same(&c->to, &p->flow))
+		if (has_visits && !c->assured && !c->mark && same(&c->to, &p->flow))
 			welcome(p);
 		return true;
 	}
@@ -99,7 +99,7 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 		struct flow probes = reversed(&p->flow);
 		stall(&probes, p);
 	}
-	if (host_end && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(skb, p)) {
+	if (has_visits && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(skb, p)) {
 		if (p->flags == SYN)
 			busy(p->now);
 		return routed(skb, p, &(struct tracked){.to = p->flow, .answered = true}, w);
@@ -145,7 +145,6 @@ static __always_inline int forward(struct __sk_buff *skb, __u32 from, bool recei
 		p.flags = flags_of(h);
 		p.has_data = skb->len > AT(tcp) + h->tcp.doff * 4;
 		p.stalls = p.flags == ACK && !h->tcp.window;
-		p.bypassed = received || (host_end && from == vxlan && p.flags == SYN && copy_of(vni, h->eth.h_source, 0));
 	} else {
 		return TC_ACT_UNSPEC;
 	}

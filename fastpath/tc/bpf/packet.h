@@ -47,8 +47,7 @@ struct packet {
 	__u8 proto;
 	__u8 flags; // of TCP
 	bool has_data;
-	bool stalls;   // it closes TCP's window
-	bool bypassed; // it came from a peer of the host bypass, so an agent runs
+	bool stalls; // it closes TCP's window
 };
 
 // hop is where a route leads.

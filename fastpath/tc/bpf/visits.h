@@ -7,6 +7,8 @@
 #include "conntrack.h"
 #include "routes.h"
 
+const volatile bool has_visits;
+
 #define VISITS_BITS 14
 #define WELCOME_BITS 12
 #define BARRED_MS 120000 // longer than a server keeps a closed connection's ports
@@ -52,6 +54,20 @@ struct {
 	__type(value, struct welcome);
 } welcomes SEC(".maps");
 
+// watched has the time of CLOCK_MONOTONIC until which visits may begin. The agent advances it with each sweep.
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u64);
+} watched SEC(".maps");
+
+static __always_inline bool is_watched(void)
+{
+	const __u64 *until = only(&watched);
+	return until && bpf_ktime_get_coarse_ns() < *until;
+}
+
 static __always_inline bool is_for(const struct welcome *w, const struct flow *f)
 {
 	return w->cookie == cookie && w->flow.src == f->src && w->flow.dst == f->dst && w->flow.dport == f->dport;
@@ -84,12 +100,12 @@ static __always_inline bool is_welcome(const struct packet *p)
 	return w && p->now < w->until && is_for(w, &p->flow);
 }
 
-// may_leave tells whether a task's SYN may begin a visit. The server has to be on a node that the host
-// bypass reaches, so an agent runs. And conntrack must not use these ports for another connection.
+// may_leave tells whether a task's SYN may begin a visit. The server has to be on another node.
+// And conntrack must not use these ports for another connection.
 static __always_inline bool may_leave(struct __sk_buff *skb, const struct packet *p)
 {
 	const struct hop *r = route_to(skb, p->flow.dst, 0);
-	if (!r || r->dev != vxlan || p->size > r->mtu || !copy_of(vni, r->macs, 0))
+	if (!r || r->dev != vxlan || p->size > r->mtu)
 		return false;
 	struct flow answer = reversed(&p->flow);
 	struct tracked c;
@@ -101,7 +117,7 @@ static __always_inline bool begin(struct __sk_buff *skb, const struct packet *p,
 {
 	bool inward = p->from == vxlan;
 	bool free = !(state & (FILLING | IN_USE)) || ((state & DONE) == DONE && p->now >= v->until);
-	if (!(known || free) || !is_welcome(p) || !(inward ? p->bypassed : may_leave(skb, p))) {
+	if (!(known || free) || !is_welcome(p) || !is_watched() || !(inward || may_leave(skb, p))) {
 		if (known)
 			__sync_val_compare_and_swap(&v->state, state, 0);
 		return false;
@@ -129,7 +145,8 @@ static __always_inline bool visiting(struct __sk_buff *skb, const struct packet 
 	if (!known)
 		return false;
 	struct tracked c;
-	if (inward && (state & (DONE | OUTWARD)) == (DONE | OUTWARD) && is_tracked(skb, &f, &c)) { // NAT has reused its ports
+	// NAT has reused its ports, or IPVS, which conntrack doesn't know of.
+	if (inward && (state & (DONE | OUTWARD)) == (DONE | OUTWARD) && (p->flags & SYN || is_tracked(skb, &f, &c))) {
 		__sync_val_compare_and_swap(&v->state, state, 0);
 		return false;
 	}

@@ -111,7 +111,7 @@ Their sockets would give a task control of the cluster or the node.`,
 				return cli.UsageError(cmd, fmt.Errorf("--data-path %q: use %s", dataPath, strings.Join(DataPaths, ", ")))
 			}
 			if !slices.Contains(fastPaths, fastPath) {
-				return cli.UsageError(cmd, fmt.Errorf("--fast-path %q: use auto, network or off", fastPath))
+				return cli.UsageError(cmd, fmt.Errorf("--fast-path %q: use auto, network or off, or 6.1 or 6.12 for what that version of Linux has", fastPath))
 			}
 			if os.Geteuid() != 0 {
 				return fmt.Errorf("the agent needs root for network namespaces and devices: run it as root or with systemd")
@@ -176,7 +176,7 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.Lookup("plugin-dir").DefValue = "[]" // as one word it would be too long for the help's lines
 	f.StringVar(&cfg.MetricsAddr, "metrics-addr", "", "ADDRESS:PORT to serve Prometheus metrics on, without authentication (default: only on the unix socket)")
 	f.StringVar(&dataPath, "data-path", "auto", "load balancer for virtual IPs: ipvs, nft (nftables), or auto (ipvs if the kernel has it, else nft)")
-	f.StringVar(&fastPath, "fast-path", "auto", "auto: eBPF takes packets past their network's rules and the host's IP stack, and balances virtual IPs in sockets, as far as the kernel supports it; network: past the network's rules only; off: every packet passes the rules")
+	f.StringVar(&fastPath, "fast-path", "auto", "auto: eBPF takes packets past their network's rules and the host's IP stack, and balances virtual IPs in sockets, as far as the kernel supports it; network: past the network's rules only; off: every packet passes the rules; 6.1, 6.12: as auto on that version of Linux")
 	f.DurationVar(&cfg.DNSStale, "dns-stale", 0, "how long expired DNS answers can be used when no resolver responds (RFC 8767); 0: never")
 	f.StringVar(&ctr.Address, "containerd", container.DefaultAddress, "socket of containerd, which runs images; empty: this node runs only installed programs, not images")
 	f.StringVar(&ctr.Namespace, "containerd-namespace", "", "containerd namespace of this agent (default: the value of --instance)")
@@ -204,7 +204,7 @@ const resolvConfPath = "/etc/resolv.conf"
 var DataPaths = []string{"auto", "ipvs", "nft"}
 
 // fastPaths are the values of --fast-path.
-var fastPaths = []string{"auto", "network", "off"}
+var fastPaths = []string{"auto", "network", "off", "6.1", "6.12"}
 
 // defaultInstance is that of the only agent on a machine.
 const defaultInstance = "shoal"

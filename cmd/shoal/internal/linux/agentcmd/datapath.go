@@ -31,10 +31,17 @@ func pickFastPath(cfg *agent.Config, want string, notices *nl.Notices) (end func
 	if want == "network" {
 		reason += "; --fast-path network turns the host bypass off, and balancing in sockets"
 	} else {
-		if parts.Bypass = tc.CanBypass(); parts.Bypass {
-			reason += ", and supports the host bypass"
-		} else {
+		lacks, limited := tc.LacksOf(want)
+		if limited {
+			reason = "with --fast-path " + want + ", " + reason
+		}
+		switch parts.Bypass, parts.Lacks = true, lacks.Here(); {
+		case parts.Lacks.Bypass:
 			reason += ", but is too old for the host bypass"
+		case parts.Lacks.Large:
+			reason += ", and supports the host bypass, except for large incoming packets"
+		default:
+			reason += ", and supports the host bypass"
 		}
 		var err error
 		if parts.Sockets, err = tc.NewSockets(cfg.Instance); err == nil {
