@@ -5,6 +5,7 @@
 //
 //	go run ./internal/tools/bench -bin bin -data-path nft
 //	go run ./internal/tools/bench -overlay -rounds 9 -fast-path off
+//	go run ./internal/tools/bench -encrypted
 //	go run ./internal/tools/bench -names
 //	go run ./internal/tools/bench -scale 0,200,2000,10000
 //	go run ./internal/tools/bench -endpoints 0,10000
@@ -39,7 +40,7 @@ type bench struct {
 	rounds             int
 	seconds            int
 	fastPath           string
-	compare            bool
+	compare, more      bool
 	streams            bool
 }
 
@@ -51,8 +52,10 @@ func main() {
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each traffic variant")
 	flag.IntVar(&b.seconds, "seconds", 2, "length of one measurement")
 	onlyOverlay := flag.Bool("overlay", false, "measure traffic between nodes alone, in short samples, beside plain VXLAN, alone and with a bridge, and Docker's overlay")
-	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path for traffic: auto, network or off")
+	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path for traffic: auto, network, off, 6.1 or 6.12")
 	flag.BoolVar(&b.compare, "compare", true, "with -overlay: measure plain VXLAN and Docker's overlay, too")
+	flag.BoolVar(&b.more, "more", false, "with -overlay: measure IPv6, a network with rules, latency, CPU time and small datagrams, too")
+	onlyEncrypted := flag.Bool("encrypted", false, "measure an encrypted network alone, beside WireGuard")
 	flag.BoolVar(&b.streams, "streams", true, "without -overlay: measure traffic between tasks, too")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
 	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,2000,10000")
@@ -82,6 +85,8 @@ func main() {
 		}
 	case *onlyOverlay:
 		err = b.overlay()
+	case *onlyEncrypted:
+		err = b.encrypted()
 	case *onlyNames:
 		err = b.names(say)
 	case *onlyContainers:
@@ -370,53 +375,6 @@ func (b *bench) wrkTail(url string) (rate, p99 float64, err error) {
 // wrkFailed finds answers other than 200, and connections that could not be
 // made, in what wrk prints.
 var wrkFailed = regexp.MustCompile(`Non-2xx|Socket errors: connect [1-9]`)
-
-var qps = regexp.MustCompile(`Queries per second:\s+([0-9.]+)`)
-
-func (b *bench) dns(say func(string, ...any)) error {
-	say("dns")
-	// A file, which a task sees, too: dnsperf reads its input over and over.
-	questions, err := os.CreateTemp("", "shoal-bench-questions")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(questions.Name())
-	_, err = questions.WriteString("srv A\ntasks.srv A\nc2 A\n")
-	if err := errors.Join(err, questions.Close()); err != nil {
-		return err
-	}
-	// One run for the rate, one with a line for each answer for the latencies.
-	dnsperf := []string{"dnsperf", "-d", questions.Name(), "-s", "127.0.0.11", "-c", "4", "-l", strconv.Itoa(b.seconds)}
-	out, err := b.in("c1", append(dnsperf, "-q", "50")...)
-	if err != nil {
-		return err
-	}
-	m := qps.FindStringSubmatch(out)
-	if m == nil {
-		return fmt.Errorf("no rate in the output of dnsperf: %s", out)
-	}
-	rate, _ := strconv.ParseFloat(m[1], 64)
-	out, err = b.in("c1", append(dnsperf, "-v", "-q", "10", "-Q", "2000")...)
-	if err != nil {
-		return err
-	}
-	var lat []float64
-	for l := range strings.Lines(out) {
-		f := strings.Fields(l)
-		if len(f) >= 5 && f[0] == ">" && f[1] == "NOERROR" {
-			if x, err := strconv.ParseFloat(f[len(f)-1], 64); err == nil {
-				lat = append(lat, x*1000)
-			}
-		}
-	}
-	if len(lat) == 0 {
-		return fmt.Errorf("no latencies in the output of dnsperf -v: %.300s", out)
-	}
-	slices.Sort(lat)
-	fmt.Printf("| names | |\n|---|---|\n| answers a second (dnsperf -c 4 -q 50, in a task) | %.0f |\n| latency at 2,000/s: median, p99 | %.2f ms, %.2f ms (%d answers) |\n\n",
-		rate, lat[len(lat)/2], lat[len(lat)*99/100], len(lat))
-	return nil
-}
 
 func (b *bench) control(say func(string, ...any)) error {
 	var toAll, toFirst, toProgrammed []float64

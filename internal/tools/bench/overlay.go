@@ -3,44 +3,27 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 )
 
-// place is where a client or a server runs: a network namespace, by name or by path.
-type place string
+// Columns of the run overlay.
+const (
+	oneStream   = "1 TCP stream, Gbit/s"
+	manyStreams = "8 TCP streams, Gbit/s"
+	newConns    = "new connections/s"
+	cpuPerGbit  = "CPU for a Gbit, ms"
+	usualDelay  = "request, median, µs"
+	longDelay   = "request, p99, µs"
+	smallUDP    = "small datagrams/s"
+)
 
-func (p place) path() string {
-	if filepath.IsAbs(string(p)) {
-		return string(p)
-	}
-	return "/run/netns/" + string(p)
-}
-
-// command runs a program with real-time priority, so that other work on the machine disturbs it
-// little.
-func (p place) command(args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"--net=" + p.path(), "chrt", "-r", "5"}, args...)...)
-}
-
-func (p place) run(args ...string) (string, error) {
-	out, err := p.command(args...).Output()
-	return string(out), err
-}
-
-// way is one way from a client to a server.
-type way struct {
-	name string
-	from place
-	to   string
-	port int // of HTTP; each way has its own, because connections that one way left (TIME_WAIT) slow the next
-}
+// floatingAddr is held by the server's node.
+const floatingAddr = "172.30.0.100"
 
 // overlay measures how close traffic between nodes comes to that of the nodes themselves. The
 // ways take turns with samples of a quarter of a second, and each sample is compared with one
@@ -54,35 +37,10 @@ func (b *bench) overlay() (err error) {
 	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--agent-arg=--fast-path="+b.fastPath); err != nil {
 		return err
 	}
-	if _, err := b.on("node1", "shoal", "net", "create", "app"); err != nil {
-		return err
-	}
-	if _, err := b.on("node1", "shoal", "svc", "create", "-q", "--name", "srv", "--network", "app", "--constraint", "node.name==node2",
-		"-p", "published=8080,target=83,mode=host", "-p", "published=8081,target=84", "--", filepath.Join(b.bin, "whoami"), "-udp", "", "-tcp", ""); err != nil {
-		return err
-	}
-	if _, err := b.on("node1", "shoal", "run", "-d", "--name", "c1", "--network", "app", "--", "sleep", "3600"); err != nil {
-		return err
-	}
-	vip, err := b.on("node1", "shoal", "svc", "ls", "--filter", "name=srv", "--format", "{{.VirtualIP}}")
+	between, published, err := b.overlayWays()
 	if err != nil {
 		return err
 	}
-	addr, err := b.address("srv")
-	if err != nil {
-		return err
-	}
-	node1, node2, outside := b.ns("node1"), b.ns("node2"), b.ns("underlay")
-	client, err := b.taskNS("node1-task-c1-")
-	if err != nil {
-		return err
-	}
-	server, err := b.taskNS("node2-task-srv.1.")
-	if err != nil {
-		return err
-	}
-	servers := []place{node2, server}
-	between := []way{{"underlay", node1, "172.30.0.2", 81}, {"direct", client, addr, 81}, {"VIP", client, strings.TrimSpace(vip), 82}}
 	if b.compare {
 		var s swarm
 		defer func() { err = errors.Join(err, s.stop(), b.removeOthers()) }()
@@ -93,92 +51,152 @@ func (b *bench) overlay() (err error) {
 		if err := s.start(b); err != nil {
 			return err
 		}
-		servers = append(servers, b.ns("bridged2"), b.ns("bare2"), s.server)
-		between = append(between, way{"VXLAN alone", b.ns("bare1"), "10.98.0.2", 81}, way{"VXLAN and a bridge", b.ns("bridged1"), "10.99.0.2", 81},
-			way{"Docker " + s.version, s.client, swarmServer, 81})
+		between = append(between, way{"VXLAN alone", b.ns("bare1"), b.ns("bare2"), "10.98.0.2", 81}, way{"Docker", s.client, s.server, swarmServer, 81})
+		if b.more {
+			between = append(between, way{"VXLAN and a bridge", b.ns("bridged1"), b.ns("bridged2"), "10.99.0.2", 81})
+		}
+		published = append(published, way{"host mode behind a router", published[0].from, published[0].at, routedNode, 8080})
+		defer func() {
+			if b.more {
+				fmt.Printf("Docker's version: %s.\n\n", s.version)
+			}
+		}()
 	}
-	for _, p := range servers {
-		args := []string{"iperf3 -s >/dev/null &"}
-		for port := 81; port <= 84; port++ {
-			args = append(args, fmt.Sprintf("%s/whoami -udp '' -tcp '' -http :%d &", b.bin, port))
-		}
-		end, err := serve(p.command("sh", "-c", strings.Join(append(args, "wait"), " ")))
-		if err != nil {
-			return err
-		}
-		defer end()
+	end, err := b.serveAll(slices.Concat(between, published))
+	defer end()
+	if err != nil {
+		return err
 	}
 
-	published := []way{{"host mode", outside, "172.30.0.2", 8080}, {"at another node", outside, "172.30.0.1", 8081}}
-	if b.compare {
-		published = append(published, way{"host mode behind a router", outside, routedNode, 8080})
+	probes := []probe{
+		{[]string{oneStream, cpuPerGbit}, func(w way) ([]float64, error) { return w.bulk(1, 400) }},
+		{[]string{manyStreams}, func(w way) ([]float64, error) { return w.bulk(8, 400) }},
+		{[]string{newConns}, way.connections},
 	}
-	rows := []struct {
-		name string
-		get  func(way) (float64, error)
-		ways []way
-	}{
-		{"1 TCP stream, Gbit/s", func(w way) (float64, error) { return w.bulk(1) }, between},
-		{"8 TCP streams, Gbit/s", func(w way) (float64, error) { return w.bulk(8) }, between},
-		{"new connections/s", way.connections, between},
-		{"published port", way.connections, published},
+	if b.more {
+		probes = append(probes, probe{[]string{usualDelay, longDelay}, way.latency}, probe{[]string{smallUDP}, way.datagrams})
 	}
-	for _, w := range slices.Concat(between, published) { // until each server listens
-		for start := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-			if _, err := w.connections(); err == nil {
-				break
-			} else if time.Since(start) > 20*time.Second {
-				return fmt.Errorf("%s: %w", w.name, err)
-			}
-		}
-	}
-	got := make([]map[string][]float64, len(rows))
+	got := samples{}
 	for r := range b.rounds {
-		for i, row := range rows {
-			if got[i] == nil {
-				got[i] = map[string][]float64{}
-			}
-			for j := range row.ways {
-				w := row.ways[(r+j)%len(row.ways)] // none is always first
-				x, err := row.get(w)
-				if err != nil {
-					return fmt.Errorf("%s, %s: %w", w.name, row.name, err)
-				}
-				say("round %d: %s, %s: %.5g", r+1, row.name, w.name, x)
-				got[i][w.name] = append(got[i][w.name], x)
-				time.Sleep(100 * time.Millisecond) // others' turn
-			}
+		if err := errors.Join(got.round(r, between, probes...), got.round(r, published, probe{[]string{newConns}, way.connections})); err != nil {
+			return err
 		}
 	}
-	fmt.Printf("| --fast-path %s | %s | ratio | %s | ratio | %s | ratio |\n|---|---|---|---|---|---|---|\n", b.fastPath, rows[0].name, rows[1].name, rows[2].name)
-	for _, w := range between {
-		fmt.Println(tableRow(w.name, between[0].name, got[:3]))
+	title, pairs := "--fast-path "+b.fastPath, [][2]string{{"direct", "VXLAN alone"}, {"direct", "Docker"}}
+	fmt.Println(got.table(title, between, pairs, oneStream, manyStreams, newConns))
+	if b.more {
+		fmt.Println(got.table(title, between, pairs, cpuPerGbit, usualDelay, longDelay, smallUDP))
 	}
-	fmt.Printf("\n| published port | connections/s | ratio |\n|---|---|---|\n")
-	for _, w := range published {
-		fmt.Println(tableRow(w.name, published[0].name, got[3:]))
+	fmt.Println(got.table("published port", published, [][2]string{{"at another node", "host mode behind a router"}}, newConns))
+	if !b.compare {
+		return nil
 	}
-	fmt.Println()
+	return b.floating(published[0])
+}
+
+// floating compares a port at a floating address with one in host mode. It comes last, because a floating
+// address adds rules to each node.
+func (b *bench) floating(hostMode way) error {
+	for _, line := range []string{"address create public " + floatingAddr, "address move public node2"} {
+		if _, err := b.on("node1", strings.Fields("shoal "+line)...); err != nil {
+			return err
+		}
+	}
+	ways, got := []way{hostMode, {"at a floating address", hostMode.from, hostMode.at, floatingAddr, 8082}}, samples{}
+	for r := range b.rounds {
+		if err := got.round(r, ways, probe{[]string{newConns}, way.connections}); err != nil {
+			return err
+		}
+	}
+	fmt.Println(got.table("published port of the holder", ways, nil, newConns))
 	return nil
 }
 
-// tableRow has a way's median in each measurement, and its ratio to the way that it is compared with.
-func tableRow(name, base string, got []map[string][]float64) string {
-	row := "| " + name + " |"
-	if name == "VIP" {
-		row, base = "| VIP (ratio to direct) |", "direct"
-	}
-	for _, g := range got {
-		m, decimals, to := median(g[name]), 2, ""
-		if m >= 100 {
-			decimals = 0
+// pair makes a network with a client on node1 and a server on node2. It returns the way between them by each
+// of the server's addresses.
+func (b *bench) pair(network, networkFlags, serverFlags string) (ways []way, err error) {
+	client, server := network+"-client", network+"-server"
+	for _, line := range []string{
+		"net create " + networkFlags + " " + network,
+		fmt.Sprintf("svc create -q --name %s --network %s --constraint node.name==node1 -- sleep 1d", client, network),
+		fmt.Sprintf("svc create -q --name %s --network %s --constraint node.name==node2 %s -- sleep 1d", server, network, serverFlags),
+	} {
+		if _, err := b.on("node1", strings.Fields("shoal "+line)...); err != nil {
+			return nil, err
 		}
-		if name != base {
-			to = ratio(g[name], g[base])
-		}
-		row += fmt.Sprintf(" %.*f | %s |", decimals, m, to)
 	}
-	return row
+	from, ferr := b.taskNS("node1-task-" + client)
+	at, aerr := b.taskNS("node2-task-" + server)
+	tasks, err := b.tasks(server)
+	if err = errors.Join(ferr, aerr, err); err != nil || len(tasks) != 1 {
+		return nil, fmt.Errorf("network %s: %d servers, want 1: %w", network, len(tasks), err)
+	}
+	for _, addr := range tasks[0].Attachments[0].Addrs {
+		if strings.Contains(addr, ":") {
+			addr = "[" + addr + "]"
+		}
+		ways = append(ways, way{network, from, at, addr, 81})
+	}
+	return ways, nil
+}
+
+// overlayWays makes Shoal's ways: between tasks, and from outside to published ports.
+func (b *bench) overlayWays() (between, published []way, err error) {
+	app, err := b.pair("direct", "--subnet 10.96.0.0/24 --subnet fd96::/64",
+		"-p published=8080,target=83,mode=host -p 8081:84 -p 8082:80")
+	if err != nil {
+		return nil, nil, err
+	}
+	vips, err := b.on("node1", "shoal", "svc", "ls", "--filter", "name=direct-server", "--format", "{{.VirtualIP}}")
+	if err != nil {
+		return nil, nil, err
+	}
+	vip, _, _ := strings.Cut(strings.TrimSpace(vips), ",")
+	client, server, outside := app[0].from, app[0].at, b.ns("underlay")
+	between = []way{{"underlay", b.ns("node1"), b.ns("node2"), "172.30.0.2", 81}, app[0], {"VIP", client, server, vip, 82}}
+	if b.more {
+		ruled, err := b.pair("ruled", "", "--allow-from ruled-client")
+		if err != nil {
+			return nil, nil, err
+		}
+		app[1].name, ruled[0].name = "IPv6", "with rules"
+		between = append(between, app[1], ruled[0])
+	}
+	return between, []way{{"host mode", outside, server, "172.30.0.2", 8080}, {"at another node", outside, server, "172.30.0.1", 8081}}, nil
+}
+
+// serveAll starts the servers of ways, and waits until each answers. Call end also if it fails.
+func (b *bench) serveAll(ways []way) (end func(), err error) {
+	ends := map[place]func(){}
+	end = func() {
+		for _, e := range ends {
+			e()
+		}
+	}
+	script := "iperf3 -s >/dev/null &"
+	for port := 80; port <= 84; port++ {
+		script += fmt.Sprintf(" %s/whoami -udp '' -tcp '' -http :%d &", b.bin, port)
+	}
+	for _, w := range ways {
+		if ends[w.at] != nil {
+			continue
+		}
+		e, err := serve(w.at.command("sh", "-c", script+" wait"))
+		if err != nil {
+			return end, err
+		}
+		ends[w.at] = e
+	}
+	for _, w := range ways {
+		for start := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+			if _, err := w.from.run("curl", "-sf", "-m", "5", fmt.Sprintf("http://%s:%d/", w.to, w.port)); err == nil {
+				break
+			} else if time.Since(start) > time.Minute {
+				return end, fmt.Errorf("%s: no answer: %w", w.name, err)
+			}
+		}
+	}
+	return end, nil
 }
 
 func (b *bench) ns(name string) place { return place("shoal-" + b.lab + "-" + name) }
@@ -190,112 +208,6 @@ func (b *bench) taskNS(prefix string) (place, error) {
 		return "", fmt.Errorf("namespaces that begin with %s: found %d, want 1: %w", b.ns(prefix), len(found), err)
 	}
 	return place(filepath.Base(found[0])), nil
-}
-
-// bulk sends 400 MB, over all streams together.
-func (w way) bulk(streams int) (float64, error) {
-	out, err := w.from.run("iperf3", "-J", "-c", w.to, "-n", "400M", "-P", strconv.Itoa(streams))
-	if err != nil {
-		return 0, fmt.Errorf("%w: %s", err, out)
-	}
-	return received(out)
-}
-
-func (w way) connections() (float64, error) {
-	// wrk says what it has when it is interrupted; its own time is in whole seconds.
-	out, _ := w.from.run("timeout", "-s", "INT", "0.25", "wrk", "-t1", "-c16", "-d9s", "-H", "Connection: close", fmt.Sprintf("http://%s:%d/", w.to, w.port))
-	m := wrkRate.FindStringSubmatch(out)
-	if m == nil || wrkFailed.MatchString(out) || strings.HasPrefix(m[1], "0.") {
-		return 0, fmt.Errorf("no rate in the output of wrk, or failures: %s", out)
-	}
-	return strconv.ParseFloat(m[1], 64)
-}
-
-// ratio is the median of the rounds' ratios, with the range of the middle half.
-func ratio(xs, ys []float64) string {
-	rs := make([]float64, len(xs))
-	for i := range xs {
-		rs[i] = xs[i] / ys[i]
-	}
-	slices.Sort(rs)
-	return fmt.Sprintf("%.2f (%.2f to %.2f)", median(rs), rs[len(rs)/4], rs[len(rs)-1-len(rs)/4])
-}
-
-// others makes what the overlay is compared with: VXLAN with a bridge between namespaces on node1
-// and node2, and VXLAN alone between two more machines on the underlay, which have no rules at all.
-// It also makes two machines for Docker, and a router.
-func (b *bench) others() error {
-	for n := 1; n <= 2; n++ {
-		node, ns, bare, wire := b.ns(fmt.Sprintf("node%d", n)), b.ns(fmt.Sprintf("bridged%d", n)), b.ns(fmt.Sprintf("bare%d", n)), b.ns("underlay")
-		dock := b.ns(fmt.Sprintf("docker%d", n))
-		for _, line := range []string{
-			fmt.Sprintf("netns add %s", ns),
-			fmt.Sprintf("-n %s link add benchvx type vxlan id 77 dstport 4789 local 172.30.0.%d remote 172.30.0.%d", node, n, 3-n),
-			fmt.Sprintf("-n %s link add benchbr type bridge", node),
-			fmt.Sprintf("-n %s link add benchport type veth peer name eth0 netns %s", node, ns),
-			fmt.Sprintf("-n %s link set benchvx master benchbr up", node),
-			fmt.Sprintf("-n %s link set benchport master benchbr up", node),
-			fmt.Sprintf("-n %s link set benchbr up", node),
-			fmt.Sprintf("-n %s addr add 10.99.0.%d/24 dev eth0", ns, n),
-			fmt.Sprintf("-n %s link set eth0 mtu 1450 up", ns),
-
-			fmt.Sprintf("netns add %s", bare),
-			fmt.Sprintf("-n %s link add benchbare%d type veth peer name eth0 netns %s", wire, n, bare),
-			fmt.Sprintf("-n %s link set benchbare%d master br0 up", wire, n),
-			fmt.Sprintf("-n %s addr add 172.30.0.20%d/24 dev eth0", bare, n),
-			fmt.Sprintf("-n %s link set eth0 up", bare),
-			fmt.Sprintf("-n %s link add benchvx type vxlan id 78 dstport 4789 local 172.30.0.20%d remote 172.30.0.20%d", bare, n, 3-n),
-			fmt.Sprintf("-n %s addr add 10.98.0.%d/24 dev benchvx", bare, n),
-			fmt.Sprintf("-n %s link set benchvx mtu 1450 up", bare),
-
-			fmt.Sprintf("netns add %s", dock),
-			fmt.Sprintf("-n %s link add benchdocker%d type veth peer name eth0 netns %s", wire, n, dock),
-			fmt.Sprintf("-n %s link set benchdocker%d master br0 up", wire, n),
-			fmt.Sprintf("-n %s addr add 172.30.0.21%d/24 dev eth0", dock, n),
-			fmt.Sprintf("-n %s link set eth0 up", dock),
-		} {
-			if err := ip(line); err != nil {
-				return err
-			}
-		}
-	}
-	return b.router()
-}
-
-// A client outside and node2 have these addresses for each other. Packets between them pass the router.
-const routedClient, routedNode = "172.31.0.1", "172.31.0.2"
-
-// router makes a machine on the underlay that only forwards. No entry node can do less.
-func (b *bench) router() error {
-	ns, wire, node := b.ns("router"), b.ns("underlay"), b.ns("node2")
-	for _, line := range []string{
-		fmt.Sprintf("netns add %s", ns),
-		fmt.Sprintf("-n %s link add benchrouter type veth peer name eth0 netns %s", wire, ns),
-		fmt.Sprintf("-n %s link set benchrouter master br0 up", wire),
-		fmt.Sprintf("-n %s addr add 172.30.0.220/24 dev eth0", ns),
-		fmt.Sprintf("-n %s link set eth0 up", ns),
-		fmt.Sprintf("netns exec %s sysctl -q net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0", ns),
-		fmt.Sprintf("-n %s route add %s via 172.30.0.254", ns, routedClient),
-		fmt.Sprintf("-n %s route add %s via 172.30.0.2", ns, routedNode),
-		fmt.Sprintf("-n %s addr add %s/32 dev lo", wire, routedClient),
-		fmt.Sprintf("-n %s route add %s via 172.30.0.220 src %s", wire, routedNode, routedClient),
-		fmt.Sprintf("-n %s addr add %s/32 dev lo", node, routedNode),
-		fmt.Sprintf("-n %s route add %s via 172.30.0.220", node, routedClient),
-	} {
-		if err := ip(line); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (b *bench) removeOthers() (err error) {
-	for _, name := range []string{"bridged1", "bridged2", "bare1", "bare2", "docker1", "docker2", "router"} {
-		if _, serr := os.Stat("/run/netns/" + string(b.ns(name))); serr == nil {
-			err = errors.Join(err, ip("netns del "+string(b.ns(name))))
-		}
-	}
-	return err
 }
 
 func ip(line string) error {

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var qps = regexp.MustCompile(`Queries per second:\s+([0-9.]+)`)
+
+func (b *bench) dns(say func(string, ...any)) error {
+	say("dns")
+	// The server alone has this name, too.
+	if _, err := b.on("node1", strings.Fields("shoal svc create -q --name svc1 --network app -- sleep 1d")...); err != nil {
+		return err
+	}
+	// A file, which a task sees, too: dnsperf reads its input over and over.
+	questions, err := os.CreateTemp("", "shoal-bench-questions")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(questions.Name())
+	_, err = questions.WriteString("svc1 A\ntasks.svc1 A\n")
+	if err := errors.Join(err, questions.Close()); err != nil {
+		return err
+	}
+	// This run has a line for each answer.
+	dnsperf := []string{"dnsperf", "-d", questions.Name(), "-s", "127.0.0.11", "-c", "4", "-l", strconv.Itoa(b.seconds)}
+	if err := b.dnsRates(questions.Name()); err != nil {
+		return err
+	}
+	out, err := b.in("c1", append(dnsperf, "-v", "-q", "10", "-Q", "2000")...)
+	if err != nil {
+		return err
+	}
+	var lat []float64
+	for l := range strings.Lines(out) {
+		f := strings.Fields(l)
+		if len(f) >= 5 && f[0] == ">" && f[1] == "NOERROR" {
+			if x, err := strconv.ParseFloat(f[len(f)-1], 64); err == nil {
+				lat = append(lat, x*1000)
+			}
+		}
+	}
+	if len(lat) == 0 {
+		return fmt.Errorf("no latencies in the output of dnsperf -v: %.300s", out)
+	}
+	slices.Sort(lat)
+	fmt.Printf("In a task at 2,000 questions a second, the median latency is %.2f ms, and p99 %.2f ms (%d answers).\n\n",
+		lat[len(lat)/2], lat[len(lat)*99/100], len(lat))
+	return nil
+}
+
+// dnsRates asks node1's agent from a task, and with the same program the name server alone.
+func (b *bench) dnsRates(questions string) error {
+	self, serr := os.Executable()
+	task, terr := b.taskNS("node1-task-c1-")
+	nodes, err := b.nodes()
+	if err = errors.Join(serr, terr, err); err != nil {
+		return err
+	}
+	outside := b.ns("underlay")
+	alone := outside.plain(self, "-serve", "127.0.0.1:53")
+	end, err := serve(alone)
+	if err != nil {
+		return err
+	}
+	defer end()
+	for start := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if out, _ := outside.plain("ss", "-Hltn", "src", "127.0.0.1:53").Output(); len(out) > 0 {
+			break
+		} else if time.Since(start) > 5*time.Minute {
+			return errors.New("the name server doesn't listen after 5 minutes")
+		}
+	}
+	pids := map[place]int{outside: alone.Process.Pid, task: nodes[0].PID}
+	ask := probe{[]string{"answers/s", "the server's CPU for one, µs", "dnsperf's, µs"}, func(w way) ([]float64, error) {
+		before, berr := cpuTime(pids[w.from])
+		cmd := w.from.plain("dnsperf", "-d", questions, "-s", w.to, "-c", "4", "-q", "50", "-l", strconv.Itoa(b.seconds))
+		out, err := cmd.Output()
+		after, aerr := cpuTime(pids[w.from])
+		m := qps.FindSubmatch(out)
+		if err = errors.Join(berr, err, aerr); err != nil || m == nil {
+			return nil, errors.Join(fmt.Errorf("no rate in the output of dnsperf: %s", out), err)
+		}
+		rate, err := strconv.ParseFloat(string(m[1]), 64)
+		each := 1e6 / (rate * float64(b.seconds))
+		return []float64{rate, (after - before) * each, (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds() * each}, err
+	}}
+	ways, got := []way{{name: "the server alone", from: outside, to: "127.0.0.1"}, {name: "in a task", from: task, to: "127.0.0.11"}}, samples{}
+	for r := range b.rounds {
+		if err := got.round(r, ways, ask); err != nil {
+			return err
+		}
+	}
+	fmt.Println(got.table("names, `dnsperf -c 4 -q 50`", ways, nil, ask.columns...))
+	return nil
+}

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// place is where a client or a server runs: a network namespace, by name or by path.
+type place string
+
+func (p place) path() string {
+	if filepath.IsAbs(string(p)) {
+		return string(p)
+	}
+	return "/run/netns/" + string(p)
+}
+
+// plain runs a program in the namespace.
+func (p place) plain(args ...string) *exec.Cmd {
+	return exec.Command("nsenter", append([]string{"--net=" + p.path()}, args...)...)
+}
+
+// command runs a program with real-time priority, so that other work on the machine disturbs it
+// little.
+func (p place) command(args ...string) *exec.Cmd {
+	return p.plain(append([]string{"chrt", "-r", "5"}, args...)...)
+}
+
+func (p place) run(args ...string) (string, error) {
+	out, err := p.command(args...).Output()
+	return string(out), err
+}
+
+// way is one way from a client to a server.
+type way struct {
+	name     string
+	from, at place // of the client and the server
+	to       string
+	port     int // of HTTP; each way has its own, because connections that one way left (TIME_WAIT) slow the next
+}
+
+// iperf runs iperf3's client. It also returns the CPU time of the whole machine meanwhile, in seconds.
+func (w way) iperf(args ...string) (out string, cpu float64, err error) {
+	before, err := machineCPU()
+	if err != nil {
+		return "", 0, err
+	}
+	if out, err = w.from.run(append([]string{"iperf3", "-J", "-c", strings.Trim(w.to, "[]")}, args...)...); err != nil {
+		return "", 0, fmt.Errorf("%w: %s", err, out)
+	}
+	after, err := machineCPU()
+	return out, after - before, err
+}
+
+// machineCPU is the time that all cores have worked (proc_stat(5)), in seconds.
+func machineCPU() (float64, error) {
+	b, err := os.ReadFile("/proc/stat")
+	if err != nil {
+		return 0, err
+	}
+	var user, nice, system, idle, waiting, irq, softirq float64
+	_, err = fmt.Sscanf(string(b), "cpu %f %f %f %f %f %f %f", &user, &nice, &system, &idle, &waiting, &irq, &softirq)
+	return (user + nice + system + irq + softirq) / 100, err
+}
+
+// bulk sends so many MiB over all streams together. It returns Gbit/s, and the milliseconds of CPU time for a Gbit.
+func (w way) bulk(streams, size int) ([]float64, error) {
+	out, cpu, err := w.iperf("-n", fmt.Sprintf("%dM", size), "-P", strconv.Itoa(streams))
+	if err != nil {
+		return nil, err
+	}
+	rate, err := received(out)
+	return []float64{rate, 1000 * cpu / (float64(size<<23) / 1e9)}, err
+}
+
+// datagrams returns how many datagrams of 64 bytes arrive in a second.
+func (w way) datagrams() ([]float64, error) {
+	out, _, err := w.iperf("-u", "-b", "0", "-l", "64", "-k", "20000")
+	if err != nil {
+		return nil, err
+	}
+	rate, err := received(out)
+	return []float64{rate * 1e9 / (64 * 8)}, err
+}
+
+func (w way) connections() ([]float64, error) {
+	// wrk says what it has when it is interrupted; its own time is in whole seconds.
+	out, _ := w.from.run("timeout", "-s", "INT", "0.25", "wrk", "-t1", "-c16", "-d9s", "-H", "Connection: close", fmt.Sprintf("http://%s:%d/", w.to, w.port))
+	m := wrkRate.FindStringSubmatch(out)
+	if m == nil || wrkFailed.MatchString(out) || strings.HasPrefix(m[1], "0.") {
+		return nil, fmt.Errorf("no rate in the output of wrk, or failures: %s", out)
+	}
+	rate, err := strconv.ParseFloat(m[1], 64)
+	return []float64{rate}, err
+}
