@@ -31,7 +31,7 @@ func (b *bench) encrypted() (err error) {
 	}
 	got := samples{}
 	for r := range b.rounds {
-		err := got.round(r, ways, probe{[]string{oneStream}, func(w way) ([]float64, error) { return w.bulk(1, 16) }},
+		err := got.round(r, ways, probe{[]string{oneStream}, func(w way) ([]float64, error) { return w.bulk(1, 4) }},
 			probe{[]string{usualDelay}, way.latency})
 		if err != nil {
 			return err
@@ -46,7 +46,7 @@ func (b *bench) wireGuard() error {
 	const script = `key1=$(wg genkey) key2=$(wg genkey)
 		side() { # NAMESPACE NUMBER KEY OTHER-NUMBER OTHER-KEY
 			ip -n $1 link add benchwg type wireguard
-			ip netns exec $1 wg set benchwg listen-port 51900 private-key <(echo $3) \
+			echo $3 | ip netns exec $1 wg set benchwg listen-port 51900 private-key /proc/self/fd/0 \
 				peer $(wg pubkey <<<$5) endpoint 172.30.0.$4:51900 allowed-ips 10.95.0.$4
 			ip -n $1 addr add 10.95.0.$2/24 dev benchwg
 			ip -n $1 link set benchwg up

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"crypto/sha256"
 	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,7 +14,7 @@ import (
 )
 
 // template is docs/PERFORMANCE.md without its figures. A line {{NAME}} stands for the
-// figures of the run NAME.
+// figures of the run NAME, and {{peers}} for a table that is made of other runs' figures.
 //
 //go:embed page.md
 var template string
@@ -47,7 +47,17 @@ func writePage(path, dir string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	return os.WriteFile(path, []byte(page), 0o644)
+	return errors.Join(os.WriteFile(path, []byte(page), 0o644),
+		os.WriteFile(filepath.Join(filepath.Dir(path), plotPath), []byte(plot(verdicts(figuresOf(page)))), 0o644))
+}
+
+// figuresOf returns what a page has of each run.
+func figuresOf(page string) map[string]string {
+	runs := map[string]string{}
+	for _, m := range region.FindAllStringSubmatch(page, -1) {
+		runs[m[1]] = m[2]
+	}
+	return runs
 }
 
 // render returns the page. It fails if the old page's text was edited since it was
@@ -56,14 +66,13 @@ func render(template, old string, runs map[string]string) (string, error) {
 	if was := footer.FindStringSubmatch(old); old != "" && (was == nil || was[1] != textSum(old)) {
 		return "", fmt.Errorf("the text was edited: make the same change in %s, undo it here, and try again", templatePath)
 	}
-	had := map[string]string{}
-	for _, m := range region.FindAllStringSubmatch(old, -1) {
-		had[m[1]] = m[2]
-	}
+	all := figuresOf(old)
+	maps.Copy(all, runs)
+	all["peers"] = verdictTable(verdicts(all))
 	var missing []string
 	page := slot.ReplaceAllStringFunc(template, func(line string) string {
 		name := strings.Trim(strings.TrimSpace(line), "{}")
-		figures := cmp.Or(runs[name], had[name])
+		figures := all[name]
 		if figures == "" {
 			missing = append(missing, name)
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,6 +19,21 @@ func TestPage(t *testing.T) {
 	}
 	if page != string(b) {
 		t.Errorf("docs/PERFORMANCE.md is not what %s gives: run 'make bench RUNS=page'", templatePath)
+	}
+	if picture, err := os.ReadFile("../../../docs/" + plotPath); err != nil || string(picture) != plot(verdicts(figuresOf(page))) {
+		t.Errorf("docs/%s is not what the figures give: run 'make bench RUNS=page': %v", plotPath, err)
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	got := verdicts(map[string]string{
+		"overlay": "command\n\n| --fast-path 6.12 | new connections/s | ratio |\n|---|---|---|\n| *direct, to Docker* | | 1.25 (1.10 to 1.40) |\n",
+		"volumes": "| 2 GB | s | to `tar \\| tar` |\n|---|---|---|\n| `tar \\| tar` | 4 | 1.00 |\n| `shoal volume move` | 16 | 4.00 |\n",
+		"routes":  "| connections | proxy | requests per CPU second |\n|---|---|---|\n| HTTP/1.1, kept | Shoal | 9 |\n",
+	})
+	want := []verdict{{"new connections, as on Linux 6.12", "Docker's overlay", 1.25}, {"move of a volume", "tar", 0.25}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
