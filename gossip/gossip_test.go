@@ -724,19 +724,29 @@ func TestBarrierAgainstLoss(t *testing.T) {
 }
 
 // A peer that changes all the time must not keep another's barrier waiting.
-func TestBarrierUnderChurn(t *testing.T) {
+// Time is virtual, because a busy machine can't sign and verify so many changes a second.
+func TestBarrierUnderChurn(t *testing.T) { inVirtualTime(t, testBarrierUnderChurn) }
+
+func testBarrierUnderChurn(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := 1; i <= 3; i++ {
+		n := c.node(i)
+		n.setHold(true)
 		wg.Go(func() {
+			const lag = 3 // so many changes its data plane is always behind
+			var revs []uint64
 			for k := 0; ; k++ {
 				select {
 				case <-stop:
 					return
 				case <-time.After(time.Millisecond):
-					c.node(i).put(k, k+1)
+					n.put(k, k+1)
+					if revs = append(revs, n.Snapshot().Rev); k >= lag {
+						n.Applied(revs[k-lag])
+					}
 				}
 			}
 		})
@@ -744,6 +754,7 @@ func TestBarrierUnderChurn(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	for range 20 {
+		time.Sleep(2 * time.Millisecond) // for further changes
 		if missing, err := c.node(1).Barrier(ctx); err != nil {
 			t.Errorf("barrier: %v, %v", missing, err)
 			break
