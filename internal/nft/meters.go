@@ -140,7 +140,8 @@ func isMeter(name string, data []byte) bool {
 	case "dynset":
 		return bytes.Contains(data, []byte("limit\x00")) || bytes.Contains(data, []byte("quota\x00"))
 	case "meta":
-		return num(unix.NFTA_META_KEY) == unix.NFT_META_LEN || num(unix.NFTA_META_KEY) == unix.NFT_META_PRANDOM
+		key := num(unix.NFTA_META_KEY) // the priority follows the inner packet's type of service
+		return key == unix.NFT_META_LEN || key == unix.NFT_META_PRANDOM || key == unix.NFT_META_PRIORITY
 	case "payload":
 		const ipLength, udpLength = 2, 4 // offsets
 		base, at := num(unix.NFTA_PAYLOAD_BASE), num(unix.NFTA_PAYLOAD_OFFSET)

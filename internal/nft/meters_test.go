@@ -38,6 +38,7 @@ func TestMeter(t *testing.T) {
 		"quota name monthly drop":                                  "in",
 		"add @clients { ip saddr limit rate over 5/second } drop":  "in",
 		"numgen random mod 100 < 5 drop":                           "in",
+		"meta priority 0:6 limit rate over 9/second drop":          "in",
 		"meta length > 1000 drop":                                  "in",
 		"udp length > 1000 meta mark set 1":                        "in",
 		"udp dport 4789 @th,336,32 0x0a000005 drop":                "in",
