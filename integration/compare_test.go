@@ -128,7 +128,7 @@ type twinRoute struct {
 	to             netip.AddrPort
 }
 
-// Indexes of twin.routes. The part 'network' takes the packets of those before routeIPv6.
+// Indexes of twin.routes. The part 'network' takes the packets of those before routeOutside.
 const (
 	routeFar = iota
 	routeVIP

@@ -92,7 +92,7 @@ func (p twins) compareConntrack() {
 	p.compare("conntrack", func(w *twin, rng *rand.Rand, _ sights) error {
 		var fates sync.WaitGroup
 		defer fates.Wait()
-		for i, r := range w.routes[:routeIPv6] {
+		for i, r := range w.routes[:routeOutside] {
 			for _, fate := range twinFates {
 				busy, server := rng.IntN(2) == 0, rng.IntN(3) == 0
 				name := fmt.Sprintf("%s, busy %t, the server %t: %s", r.name, busy, server, fate.name)
@@ -154,7 +154,7 @@ func (w *twin) tracked() (all trackedConns) {
 	for i, ns := range w.networks {
 		w.inside(ns, func() error {
 			flows, err := nl.Dump(func() ([]*netlink.ConntrackFlow, error) {
-				return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
+				return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_UNSPEC)
 			})
 			for _, f := range flows {
 				if f.Forward.Protocol == unix.IPPROTO_TCP && (f.Reverse.SrcPort == twinPort || f.Forward.SrcPort == twinPort) {

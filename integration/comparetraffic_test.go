@@ -339,8 +339,8 @@ func (f *twinFlow) send(w *twin, answers bool, datagrams ...[]byte) (seen string
 	return fmt.Sprintf("%d of %d from %s are out of place", wrong, len(datagrams), w.named(from, answers)), nil
 }
 
-// flows opens a flow by each route. Conntrack takes them for streams, which the fast path needs.
-func (w *twin) flows() (flows []*twinFlow, end func(), err error) {
+// flows opens a flow by each route. With streams, conntrack takes them for such. Otherwise they have no answer yet.
+func (w *twin) flows(streams bool) (flows []*twinFlow, end func(), err error) {
 	servers := map[string]*net.UDPConn{}
 	var all []*net.UDPConn
 	end = func() {
@@ -365,6 +365,12 @@ func (w *twin) flows() (flows []*twinFlow, end func(), err error) {
 		client := open(r.client, func() (*net.UDPConn, error) { return net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(r.to)) })
 		flows = append(flows, &twinFlow{client: client, server: servers[r.server]})
 	}
+	if !streams {
+		for i := 0; i < len(flows) && err == nil; i++ {
+			_, err = flows[i].send(w, false, []byte("hello"))
+		}
+		return flows, end, err
+	}
 	for _, pause := range []time.Duration{2100 * time.Millisecond, 0} { // net/netfilter/nf_conntrack_proto_udp.c
 		for i := 0; i < 2*len(flows) && err == nil; i++ {
 			_, err = flows[i/2].send(w, i%2 == 1, []byte("hello"))
@@ -377,17 +383,34 @@ func (w *twin) flows() (flows []*twinFlow, end func(), err error) {
 // compareDatagrams: bursts of tiny, ordinary and fragmented datagrams keep their order, have their
 // priority in the host, and get the same errors.
 func (p twins) compareDatagrams() {
-	before := map[*twin]int{}
-	for _, w := range []*twin{p.on, p.off} {
+	both := []*twin{p.on, p.off}
+	for _, w := range both {
 		if nltest.HasCards() {
 			defer w.keepOrder()()
 		}
-		before[w] = w.forwarded()
-		// Bits 312 to 319 have the inner protocol.
-		w.shell(w.hosts[0], countRule("ip", "postrouting", `udp dport 4789 @th,312,8 17 meta priority "0:6"`))
 	}
-	p.compare("UDP", func(w *twin, rng *rand.Rand, see sights) error {
-		flows, end, err := w.flows()
+	p.compareBursts(false)
+	for _, w := range both {
+		// Bits 312 to 319 have the inner protocol, and 224 to 239 the EtherType. With a quota the rule gets every packet.
+		const match = `udp dport 4789 quota until 1000 mbytes @th,224,16 0x800 @th,312,8 17 meta priority "0:6"`
+		w.shell(w.hosts[0], countRule("ip", "postrouting", match, "accept"))
+	}
+	p.says("doesn't send, because chain c of table site")
+	p.compareBursts(true)
+	if on, off := p.on.number(p.on.hosts[0], countedBytes), p.off.number(p.off.hosts[0], countedBytes); on != off || off == 0 {
+		p.Errorf("%d bytes of UDP had the priority of their type of service with the fast path, and %d without", on, off)
+	}
+	for _, w := range both {
+		w.shell(w.hosts[0], endCount("ip"))
+	}
+	p.says("")
+}
+
+// compareBursts sends the datagrams of compareDatagrams, in new flows or in streams.
+func (p twins) compareBursts(streams bool) {
+	before := map[*twin]int{p.on: p.on.forwarded(), p.off: p.off.forwarded()}
+	p.compare(fmt.Sprint("UDP, streams ", streams), func(w *twin, rng *rand.Rand, see sights) error {
+		flows, end, err := w.flows(streams)
 		defer end()
 		if err != nil {
 			return err
@@ -402,7 +425,7 @@ func (p twins) compareDatagrams() {
 				datagrams := make([][]byte, 40)
 				for j := range datagrams {
 					sizes := []int{rng.IntN(12), 12 + rng.IntN(200), 12 + rng.IntN(1300), 12 + rng.IntN(1300), 1600 + rng.IntN(1200)}
-					if i > routeNear { // a first datagram that is too big for the overlay only finds the MTU
+					if i > routeNear && i != routeIPv6 { // a first datagram that is too big for the overlay only finds the MTU
 						sizes = sizes[:4]
 					}
 					datagrams[j] = randomBytes(rng, sizes[rng.IntN(len(sizes))])
@@ -427,11 +450,5 @@ func (p twins) compareDatagrams() {
 	})
 	if on, off := p.on.forwarded()-before[p.on], p.off.forwarded()-before[p.off]; 10*on > 9*off {
 		p.Errorf("the rules got %d packets of UDP with the fast path, and %d without", on, off)
-	}
-	if on, off := p.on.number(p.on.hosts[0], countedBytes), p.off.number(p.off.hosts[0], countedBytes); on != off || off == 0 {
-		p.Errorf("%d bytes of UDP had the priority of their type of service with the fast path, and %d without", on, off)
-	}
-	for _, w := range []*twin{p.on, p.off} {
-		w.shell(w.hosts[0], endCount("ip"))
 	}
 }

@@ -3,12 +3,11 @@
 //
 // A packet passes by its network's rules if
 //
-//   - it is TCP or UDP over IPv4, no fragment, has no IP options, and is no SYN or FIN (but see
+//   - it is TCP or UDP without IP options or extension headers, no fragment, and no SYN or FIN (but see
 //     Short connections);
-//   - it is no datagram from another node, which could overtake the fragments before it;
 //   - the route to its source leads back to the device that it came from, so no task can use
 //     another's address; or it comes from the node whose published port its connection entered by;
-//   - conntrack knows its connection, has seen both directions, and hasn't seen it close;
+//   - conntrack knows its connection, has seen both directions, and hasn't seen it close (but see Datagrams);
 //   - the routes lead it to a task, a node or the client of a published port, and it isn't too big.
 //
 // All others meet the rules, which drop and count as ever. The program keeps conntrack's answer
@@ -17,8 +16,8 @@
 //
 // # Connection tracking
 //
-// Conntrack sees only some packets of such a connection. The program leaves it a UDP packet every
-// second, and sets a TCP entry's time itself (bpf/awaited.h):
+// Conntrack sees only some packets of such a connection. The program leaves it a packet of a UDP stream
+// every second, and sets a TCP entry's time itself (bpf/awaited.h):
 //
 //   - 10 s after a reset.
 //   - 300 s after data, or a probe of a closed window, that follows a tenth of a second of silence.
@@ -28,6 +27,23 @@
 //
 // Conntrack must not take the packet after those that it missed for one of another connection: see
 // sysctls. These stay when the program is removed, for the connections that used it.
+//
+// # Datagrams
+//
+// A UDP flow between tasks needs no answer: conntrack has its entry only if the rules accepted its first
+// datagram. Until conntrack takes a flow for a stream, it gets a datagram in each tenth of a second.
+//
+// Datagrams keep their order. A VXLAN device delivers batches, and the program gets all of one before the
+// rules get any. So after it has left a packet to the rules, it leaves them all datagrams until the batch is
+// over. Only shoal_receive can tell that, so without the host bypass all datagrams from other nodes meet the rules.
+//
+// IPVS translates answers on their way to the client, and conntrack doesn't know which. So with IPVS, the
+// datagrams to a node's own tasks meet its rules, except those of streams that didn't come by VXLAN.
+//
+// # IPv6
+//
+// Established connections between tasks pass by the rules and use the host bypass, also through virtual IPs of
+// nftables (bpf/ipv6.h). Published ports, short connections, visits and sockets are for IPv4 only.
 //
 // # Short connections
 //
@@ -43,8 +59,8 @@
 //
 // # Host bypass
 //
-// TCP between nodes also passes by the VXLAN device and the host's IP stack. It changes namespaces
-// by the network's egress link:
+// TCP between nodes also passes by the VXLAN device and the host's IP stack, and so does UDP on the
+// sender's node. It changes namespaces by the network's egress link:
 //
 //	task ─► shoal_fast ─────────────────────► encapsulate ─► shoal_cross ─► underlay
 //	            └─► rules ─► shoal_send ──────────┘                            ▲

@@ -111,6 +111,23 @@ type fastRoute struct {
 	_ [4]byte
 }
 
+type fastRoute6 struct {
+	_      structs.HostLayout
+	Cookie uint64
+	Until  uint64
+	Dst    struct {
+		_    structs.HostLayout
+		Word [4]uint32
+	}
+	Hop struct {
+		_    structs.HostLayout
+		Dev  uint32
+		Mtu  uint32
+		Macs [3]uint32
+	}
+	_ [4]byte
+}
+
 type fastServer struct {
 	_      structs.HostLayout
 	Key    fastServerKey
@@ -164,11 +181,13 @@ const (
 	fastMapCopies        = "copies"
 	fastMapCrossing      = "crossing"
 	fastMapFins          = "fins"
+	fastMapInTurn        = "in_turn"
 	fastMapPaused        = "paused"
 	fastMapPeers         = "peers"
 	fastMapRecent        = "recent"
 	fastMapRetries       = "retries"
 	fastMapRoutes        = "routes"
+	fastMapRoutes6       = "routes6"
 	fastMapServers       = "servers"
 	fastMapStalls        = "stalls"
 	fastMapStirred       = "stirred"
@@ -187,6 +206,7 @@ const (
 	fastVarCalm          = "calm"
 	fastVarCookie        = "cookie"
 	fastVarHalfClosedMs  = "half_closed_ms"
+	fastVarHasIpvs       = "has_ipvs"
 	fastVarHasNat        = "has_nat"
 	fastVarHasVisits     = "has_visits"
 	fastVarHold          = "hold"
@@ -203,6 +223,7 @@ const (
 	fastVarVni           = "vni"
 	fastVarVxlan         = "vxlan"
 	fastVarWayOut        = "way_out"
+	fastVarYoungLeft     = "young_left"
 )
 
 // loadFast returns the embedded CollectionSpec for fast.
@@ -263,11 +284,13 @@ type fastMapSpecs struct {
 	Copies   *ebpf.MapSpec `ebpf:"copies"`
 	Crossing *ebpf.MapSpec `ebpf:"crossing"`
 	Fins     *ebpf.MapSpec `ebpf:"fins"`
+	InTurn   *ebpf.MapSpec `ebpf:"in_turn"`
 	Paused   *ebpf.MapSpec `ebpf:"paused"`
 	Peers    *ebpf.MapSpec `ebpf:"peers"`
 	Recent   *ebpf.MapSpec `ebpf:"recent"`
 	Retries  *ebpf.MapSpec `ebpf:"retries"`
 	Routes   *ebpf.MapSpec `ebpf:"routes"`
+	Routes6  *ebpf.MapSpec `ebpf:"routes6"`
 	Servers  *ebpf.MapSpec `ebpf:"servers"`
 	Stalls   *ebpf.MapSpec `ebpf:"stalls"`
 	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
@@ -286,6 +309,7 @@ type fastVariableSpecs struct {
 	Calm         *ebpf.VariableSpec `ebpf:"calm"`
 	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
 	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
+	HasIpvs      *ebpf.VariableSpec `ebpf:"has_ipvs"`
 	HasNat       *ebpf.VariableSpec `ebpf:"has_nat"`
 	HasVisits    *ebpf.VariableSpec `ebpf:"has_visits"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
@@ -302,6 +326,7 @@ type fastVariableSpecs struct {
 	Vni          *ebpf.VariableSpec `ebpf:"vni"`
 	Vxlan        *ebpf.VariableSpec `ebpf:"vxlan"`
 	WayOut       *ebpf.VariableSpec `ebpf:"way_out"`
+	YoungLeft    *ebpf.VariableSpec `ebpf:"young_left"`
 }
 
 // fastObjects contains all objects after they have been loaded into the kernel.
@@ -328,11 +353,13 @@ type fastMaps struct {
 	Copies   *ebpf.Map `ebpf:"copies"`
 	Crossing *ebpf.Map `ebpf:"crossing"`
 	Fins     *ebpf.Map `ebpf:"fins"`
+	InTurn   *ebpf.Map `ebpf:"in_turn"`
 	Paused   *ebpf.Map `ebpf:"paused"`
 	Peers    *ebpf.Map `ebpf:"peers"`
 	Recent   *ebpf.Map `ebpf:"recent"`
 	Retries  *ebpf.Map `ebpf:"retries"`
 	Routes   *ebpf.Map `ebpf:"routes"`
+	Routes6  *ebpf.Map `ebpf:"routes6"`
 	Servers  *ebpf.Map `ebpf:"servers"`
 	Stalls   *ebpf.Map `ebpf:"stalls"`
 	Stirred  *ebpf.Map `ebpf:"stirred"`
@@ -348,11 +375,13 @@ func (m *fastMaps) Close() error {
 		m.Copies,
 		m.Crossing,
 		m.Fins,
+		m.InTurn,
 		m.Paused,
 		m.Peers,
 		m.Recent,
 		m.Retries,
 		m.Routes,
+		m.Routes6,
 		m.Servers,
 		m.Stalls,
 		m.Stirred,
@@ -372,6 +401,7 @@ type fastVariables struct {
 	Calm         *ebpf.Variable `ebpf:"calm"`
 	Cookie       *ebpf.Variable `ebpf:"cookie"`
 	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
+	HasIpvs      *ebpf.Variable `ebpf:"has_ipvs"`
 	HasNat       *ebpf.Variable `ebpf:"has_nat"`
 	HasVisits    *ebpf.Variable `ebpf:"has_visits"`
 	Hold         *ebpf.Variable `ebpf:"hold"`
@@ -388,6 +418,7 @@ type fastVariables struct {
 	Vni          *ebpf.Variable `ebpf:"vni"`
 	Vxlan        *ebpf.Variable `ebpf:"vxlan"`
 	WayOut       *ebpf.Variable `ebpf:"way_out"`
+	YoungLeft    *ebpf.Variable `ebpf:"young_left"`
 }
 
 // fastPrograms contains all programs after they have been loaded into the kernel.

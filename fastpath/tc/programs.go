@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,11 +34,11 @@ const (
 // constants are those of the programs of one network, or of the underlay. bpf/ describes them.
 type constants struct {
 	vxlan, wayOut, hostEnd, vni uint32
-	udpLeft, hold               uint32
+	udpLeft, youngLeft, hold    uint32
 	openMS, halfClosedMS, calm  uint32
 	cookie                      uint64
 	port                        uint16
-	maySend, visits             bool
+	maySend, visits, ipvs       bool
 	lacks                       Lacks
 	owner                       uint64        // Dataplane.id, if the programs need that Dataplane's maps
 	shared                      [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
@@ -88,6 +89,8 @@ func readConstants() (c constants, err error) {
 	jiffies := func(s int64) uint32 { return uint32(min(s*int64(time.Second/c.jiffy), math.MaxInt32)) }
 	open, halfClosed, stream := seconds("tcp_timeout_established"), max(seconds("tcp_timeout_close_wait"), minHalfClosed), seconds("udp_timeout_stream")
 	c.udpLeft = jiffies(stream - min(1, stream/2))
+	young := jiffies(seconds("udp_timeout"))
+	c.youngLeft = young - min(young, c.hold)
 	// bpf/brief.h tells opening, open, half-closed and closed connections apart by their times.
 	if seconds("tcp_timeout_syn_recv") == 60 && 2*halfClosed <= open && open <= math.MaxInt32/1000 {
 		c.openMS, c.halfClosedMS = uint32(open*1000), uint32(halfClosed*1000)
@@ -175,7 +178,7 @@ func (ps *programs) load(name string) error {
 		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": ps.hasNAT(),
-		"has_visits": ps.visits, "takes_large": !ps.lacks.Large,
+		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft, "has_ipvs": ps.ipvs,
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)
@@ -188,8 +191,8 @@ func (ps *programs) load(name string) error {
 		return err
 	}
 	defer all.Close()
-	for _, m := range []string{"routes", "recent", "stirred", "fins", "visits", "welcomes", "watched", "peers", "copies", "crossing", "paused", "treated", "stalls", "retries", socketMapServers, socketMapCalls} {
-		if existing[m] == nil {
+	for m := range object.Maps {
+		if existing[m] == nil && !strings.HasPrefix(m, ".") { // each program has its own constants and variables
 			ps.maps[m] = all.DetachMap(m)
 		}
 	}

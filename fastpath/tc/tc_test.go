@@ -171,7 +171,7 @@ func (w world) connect(to string) (client, server *net.TCPConn) {
 // dial connects task a to l by an address. Both ends keep the dialer's deadline.
 func (w world) dial(d net.Dialer, to string, l *net.TCPListener) (client, server *net.TCPConn, err error) {
 	err = nl.Do(w.prefix+"a", func() error {
-		c, err := d.Dial("tcp4", net.JoinHostPort(to, strconv.Itoa(l.Addr().(*net.TCPAddr).Port)))
+		c, err := d.Dial("tcp", net.JoinHostPort(to, strconv.Itoa(l.Addr().(*net.TCPAddr).Port)))
 		client, _ = c.(*net.TCPConn)
 		return err
 	})

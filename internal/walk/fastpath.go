@@ -11,19 +11,25 @@ import (
 )
 
 // fastPath says which packets of the connection the programs of package fastpath/tc take. They
-// leave a task's connections to the outside to the rules, and UDP from other nodes.
+// leave a task's connections to the outside to the rules, and published ports over IPv6.
 func (w *walk) fastPath(r *route) {
 	p := w.p
-	if w.at.Netns == "" || p.Dst().Addr().Is6() || p.Proto() != unix.IPPROTO_TCP && p.Proto() != unix.IPPROTO_UDP {
+	if w.at.Netns == "" || p.Proto() != unix.IPPROTO_TCP && p.Proto() != unix.IPPROTO_UDP {
 		return
 	}
-	arrives := p.Proto() == unix.IPPROTO_UDP && p.IIF == reserved.DevVXLAN
-	if r.dev != reserved.DevOut && !arrives && (p.Mark == 0 || p.Mark == spec.NodeMarkBase) {
+	takes := r.dev != reserved.DevOut && (p.Mark == 0 || p.Mark == spec.NodeMarkBase && p.Dst().Addr().Is4())
+	what := "once both sides have answered, the connection's packets bypass these rules"
+	if p.Proto() == unix.IPPROTO_UDP {
+		what = "after these rules have accepted the flow, its datagrams may bypass them"
+		// Those from other nodes need the host bypass.
+		takes = takes && (p.IIF != reserved.DevVXLAN || fastProgram(p.IIFIndex, netlink.HANDLE_MIN_EGRESS) != "")
+	}
+	if takes {
 		if name := fastProgram(p.IIFIndex, netlink.HANDLE_MIN_INGRESS); name != "" {
-			w.step("fast path", "once both sides have answered, the connection's packets bypass these rules", name)
+			w.step("fast path", what, name)
 		}
 	}
-	if r.dev == reserved.DevVXLAN && p.Proto() == unix.IPPROTO_TCP {
+	if r.dev == reserved.DevVXLAN && (takes || p.Proto() == unix.IPPROTO_TCP) {
 		if name := fastProgram(r.index, netlink.HANDLE_MIN_EGRESS); name != "" {
 			w.step("host bypass", "after the host has passed a packet to or from that node, others but SYNs and resets may skip the host's rules for 0.1 s", name)
 		}

@@ -16,12 +16,15 @@ struct {
 	__type(value, __u64);
 } stalls SEC(".maps");
 
-// stall notes that a packet closes the window of a flow.
-static __always_inline void stall(const struct flow *f, const struct packet *p)
+// stall notes if a packet closes the window of the other direction.
+static __always_inline void stall(const struct packet *p)
 {
-	__u64 *at = place_of(&stalls, STALLS_BITS, f);
+	if (!p->stalls)
+		return;
+	struct flow probes = reversed(&p->flow);
+	__u64 *at = place_of(&stalls, STALLS_BITS, &probes);
 	if (at)
-		*at = (__u64)hash_of(f) << 32 | (bpf_ntohl(p->ack) - 1);
+		*at = (__u64)hash_of(&probes) << 32 | (bpf_ntohl(p->ack) - 1);
 }
 
 // asks tells whether a peer that is alive answers a packet: it has data or a FIN, or probes a closed window.
@@ -52,10 +55,10 @@ static __always_inline bool just_set(const struct tracked *c, __u32 ms)
 // established tells whether conntrack can do without a packet, and sets the entry's time in its place.
 static __always_inline bool established(struct nf_conn *ct, const struct tracked *c, const struct packet *p)
 {
+	if (p->proto != IPPROTO_TCP)
+		return c->left >= (__s32)(c->assured ? udp_left : young_left);
 	if (!c->assured)
 		return false;
-	if (p->proto != IPPROTO_TCP)
-		return c->left >= (__s32)udp_left;
 	// Conntrack has missed packets, so it would doubt a reset and keep the entry for hours. If the
 	// connection goes on, conntrack gets its next packet and renews the entry.
 	if ((p->flags & ~ACK) == RST)

@@ -1,8 +1,9 @@
-// The host bypass: VXLAN without the VXLAN device and the host's IP stack. See doc.go. It is for TCP
-// only: a packet can overtake another when the way changes, which TCP hides from programs.
+// The host bypass: VXLAN without the VXLAN device and the host's IP stack. See doc.go. It receives only
+// TCP: there a packet can overtake another when the way changes, which TCP hides from programs.
 #pragma once
 
-#include "packet.h"
+#include "cargo.h"
+#include "datagrams.h"
 
 const volatile __u32 vxlan;    // index of the network's VXLAN device
 const volatile __u32 way_out;  // of its egress link; 0: none
@@ -21,10 +22,9 @@ const volatile bool takes_large;  // the kernel has ADJ_ROOM_DECAP_L4_UDP
 #define FOR_WIRE (bypass_mark | 3)   // encapsulated; cb[0] has the underlay's device
 #define FOR_KERNEL (bypass_mark | 4) // left to the VXLAN device
 
+#define ADJ_ROOM_DECAP_L3_IPV6 (1 << 8) // BPF_F_ADJ_ROOM_DECAP_L3_IPV6
 #define ADJ_ROOM_DECAP_L4_UDP (1 << 10) // BPF_F_ADJ_ROOM_DECAP_L4_UDP
 #define VXLAN_FLAGS bpf_htonl(1 << 27)  // RFC 7348, section 5
-#define ECN_CE 3                        // RFC 3168; also the mask of the field
-#define ECN_ECT0 2
 #define PACKET_HOST 0
 #define PAUSE (50 * hold) // of the bypass, after a packet was lost in it
 #define TREATED_NS (30 * 1000000000ull)
@@ -38,7 +38,7 @@ struct outer {
 
 struct tunneled {
 	struct outer outer;
-	struct headers inner;
+	struct ethhdr inner;
 } __attribute__((packed, aligned(2)));
 
 // peer_key is another node in one network.
@@ -110,12 +110,6 @@ struct {
 	__type(value, __u64);
 } treated SEC(".maps");
 
-static __always_inline __u64 *only(void *map)
-{
-	__u32 zero = 0;
-	return bpf_map_lookup_elem(map, &zero);
-}
-
 static __always_inline void set_crossing(bool is)
 {
 	__u64 *c = only(&crossing);
@@ -178,24 +172,25 @@ static __always_inline struct copy *copy_of(__u32 network, const void *mac, __u3
 	return c;
 }
 
-// may_bypass tells whether a TCP packet may skip the host's rules. These decide on each new connection,
+// may_bypass tells whether a packet may skip the host's rules. These decide on each new connection,
 // so they get both SYNs. A reset must not overtake packets that wait in the VXLAN device.
-static __always_inline bool may_bypass(const struct headers *h)
+static __always_inline bool may_bypass(const struct cargo *load)
 {
-	return !(flags_of(h) & (SYN | RST));
+	return !(load->flags & (SYN | RST));
 }
 
 // sendable tells whether the kernel has lately sent such a packet to a peer.
-static __always_inline bool sendable(struct __sk_buff *skb, const struct headers *h, const struct peer *p)
+static __always_inline bool sendable(struct __sk_buff *skb, const struct cargo *load, const struct peer *p)
 {
 	__u64 now = bpf_jiffies64();
-	return may_bypass(h) && now < p->sent_until && wire_size(skb, h) <= p->size && skb->len - ETH_HLEN + sizeof(struct outer) <= 0xffff && intact(now);
+	return may_bypass(load) && now < p->sent_until && load->size <= p->size && skb->len - ETH_HLEN + sizeof(struct outer) <= 0xffff && intact(now);
 }
 
 // heard notes that the kernel has delivered a packet to the VXLAN device.
-static __always_inline void heard(const struct headers *h)
+static __always_inline void heard(struct __sk_buff *skb)
 {
-	struct peer *p = peer_of(vni, h->eth.h_source);
+	const struct ethhdr *eth = first(skb, ETH_HLEN);
+	struct peer *p = eth ? peer_of(vni, eth->h_source) : NULL;
 	__u64 until = bpf_jiffies64() + hold;
 	if (p && p->heard_until != until)
 		p->heard_until = until;
@@ -208,11 +203,12 @@ static __always_inline int to_kernel(struct __sk_buff *skb)
 }
 
 // encapsulate sends a packet to another node: by the bypass, or else by the VXLAN device.
-static __always_inline int encapsulate(struct __sk_buff *skb)
+__noinline int encapsulate(struct __sk_buff *skb)
 {
-	struct headers *h = first(skb, sizeof(*h));
-	struct copy *c = h && is_tcp(h) && may_bypass(h) ? copy_of(vni, h->eth.h_dest, wire_size(skb, h)) : NULL;
-	if (!c || !sendable(skb, h, &c->peer))
+	const struct ethhdr *eth = first(skb, ETH_HLEN);
+	struct cargo load;
+	struct copy *c = eth && read_cargo(skb, 0, &load) && may_bypass(&load) ? copy_of(vni, eth->h_dest, load.size) : NULL;
+	if (!c || !sendable(skb, &load, &c->peer))
 		return to_kernel(skb);
 	const struct peer *p = &c->peer;
 	__u16 id = c->ids;
@@ -231,11 +227,10 @@ static __always_inline int encapsulate(struct __sk_buff *skb)
 		return TC_ACT_SHOT; // never: it was that long before
 	struct outer *o = &t->outer;
 	copy_words(&t->inner, o, 2 * ETH_ALEN);
-	t->inner.eth.h_proto = bpf_htons(ETH_P_IP);
+	t->inner.h_proto = o->eth.h_proto;
 	copy_words(o, p->headers, sizeof(*o) - sizeof(o->vni));
 	WORD(o, offsetof(struct outer, vni)) = bpf_htonl(vni << 8);
-	__u8 ecn = t->inner.ip.tos & ECN_CE;
-	o->ip.tos = (o->ip.tos & ~ECN_CE) | (ecn == ECN_CE ? ECN_ECT0 : ecn);
+	o->ip.tos = (o->ip.tos & ~ECN_CE) | (load.ecn == ECN_CE ? ECN_ECT0 : load.ecn);
 	o->ip.tot_len = bpf_htons(skb->len - ETH_HLEN);
 	o->ip.id = bpf_htons(id);
 	o->ip.check = 0;
@@ -248,25 +243,26 @@ static __always_inline int encapsulate(struct __sk_buff *skb)
 	return cross(skb, way_out, FOR_WIRE);
 }
 
-// shoal_send is at the egress of a network's VXLAN device. It takes packets that have passed the
-// network's rules to the bypass, and tags the others for shoal_learn.
+// shoal_send is at the egress of a network's VXLAN device. It takes TCP that has passed the network's rules
+// to the bypass, and tags other packets for shoal_learn. A datagram would lose its place in the queue on that way.
 SEC("tc")
 int shoal_send(struct __sk_buff *skb)
 {
 	bool for_kernel = skb->mark == FOR_KERNEL;
 	if (for_kernel)
 		skb->mark = 0;
-	struct headers *h = first(skb, sizeof(*h));
-	if (!h || !is_tcp(h))
+	const struct ethhdr *eth = first(skb, ETH_HLEN);
+	struct cargo load;
+	if (!eth || !read_cargo(skb, 0, &load))
 		return TC_ACT_UNSPEC;
-	struct peer_key key = key_of(vni, h->eth.h_dest);
+	struct peer_key key = key_of(vni, eth->h_dest);
 	struct peer *p = bpf_map_lookup_elem(&peers, &key);
 	if (!p) {
 		struct peer unknown = {.host_end = host_end};
 		bpf_map_update_elem(&peers, &key, &unknown, BPF_NOEXIST);
 	} else if (p->host_end != host_end) {
 		p->host_end = host_end;
-	} else if (!for_kernel && sendable(skb, h, p)) {
+	} else if (!for_kernel && load.proto == IPPROTO_TCP && sendable(skb, &load, p)) {
 		skb->mark = TO_SEND;
 		skb->cb[0] = skb->priority;
 		return bpf_redirect(way_out, BPF_F_INGRESS); // only an ingress can use bpf_redirect_peer
@@ -286,12 +282,12 @@ int shoal_cross(struct __sk_buff *skb)
 	return bpf_redirect(skb->cb[0], 0);
 }
 
-// tunneled_tcp returns the headers of TCP in VXLAN, or NULL for other packets.
-static __always_inline const struct tunneled *tunneled_tcp(struct __sk_buff *skb)
+// in_tunnel returns the headers of VXLAN with cargo, or NULL for other packets.
+static __always_inline const struct tunneled *in_tunnel(struct __sk_buff *skb, struct cargo *load)
 {
 	const struct tunneled *t = first(skb, sizeof(*t));
 	if (!t || t->outer.ip.protocol != IPPROTO_UDP || t->outer.udp.dest != bpf_htons(port) || t->outer.eth.h_proto != bpf_htons(ETH_P_IP) ||
-	    !PLAIN(t->outer.ip) || t->outer.flags != VXLAN_FLAGS || skb->vlan_present || !is_tcp(&t->inner))
+	    !PLAIN(t->outer.ip) || t->outer.flags != VXLAN_FLAGS || skb->vlan_present || !read_cargo(skb, sizeof(t->outer), load))
 		return NULL;
 	return t;
 }
@@ -321,23 +317,24 @@ int shoal_learn(struct __sk_buff *skb)
 	if (skb->tc_index != by_kernel || skb->ingress_ifindex)
 		return TC_ACT_UNSPEC;
 	skb->tc_index = 0;
-	const struct tunneled *t = tunneled_tcp(skb);
-	struct peer *p = t ? peer_of(bpf_ntohl(t->outer.vni) >> 8, t->inner.eth.h_dest) : NULL;
+	struct cargo load;
+	const struct tunneled *t = in_tunnel(skb, &load);
+	struct peer *p = t ? peer_of(bpf_ntohl(t->outer.vni) >> 8, t->inner.h_dest) : NULL;
 	if (!p)
 		return TC_ACT_UNSPEC;
 	__u64 now = bpf_jiffies64();
 	__u64 ns = bpf_ktime_get_coarse_ns();
 	bool plain = !is_treated(MARKED, skb->mark, ns);
-	plain &= !is_treated(CLASSIFIED, skb->priority && skb->priority != priority_of(&t->inner), ns);
+	plain &= !is_treated(CLASSIFIED, skb->priority && skb->priority != load.priority, ns);
 	plain &= !is_treated(VARIED, p->sent_until && differs(&t->outer, (const void *)p->headers), ns);
-	__u32 size = may_send && plain ? wire_size(skb, &t->inner) : 0;
+	__u32 size = may_send && plain ? load.size : 0;
 	if (now < p->sent_until) {
 		if (size > p->size || (!size && p->size))
 			p->size = size;
 		return TC_ACT_UNSPEC;
 	}
 	__builtin_memcpy(p->headers, &t->outer, sizeof(t->outer));
-	__builtin_memcpy(p->own, t->inner.eth.h_source, ETH_ALEN);
+	__builtin_memcpy(p->own, t->inner.h_source, ETH_ALEN);
 	p->dev = skb->ifindex;
 	p->size = size;
 	__sync_lock_test_and_set(&p->sent_until, now + hold); // last: other CPUs read the rest after it
@@ -347,14 +344,13 @@ int shoal_learn(struct __sk_buff *skb)
 // stays_behind tells whether a packet is left to a kernel without takes_large. If a program removed the
 // headers of a large packet there, the kernel would later split it as if it still had them. Data after a
 // large packet must not overtake it.
-static __always_inline bool stays_behind(struct __sk_buff *skb, const struct tunneled *t, struct copy *c, __u64 now)
+static __always_inline bool stays_behind(struct __sk_buff *skb, const struct cargo *load, struct copy *c, __u64 now)
 {
 	if (takes_large)
 		return false;
 	if (skb->gso_size)
 		c->behind_until = now + 2;
-	return now < c->behind_until &&
-	       (skb->gso_size || flags_of(&t->inner) & FIN || skb->len > sizeof(t->outer) + AT(tcp) + t->inner.tcp.doff * 4);
+	return now < c->behind_until && (skb->gso_size || load->flags & FIN || skb->len > sizeof(struct outer) + load->headers);
 }
 
 // shoal_receive is at the ingress of the underlay's device. It decapsulates what comes from where
@@ -362,25 +358,30 @@ static __always_inline bool stays_behind(struct __sk_buff *skb, const struct tun
 SEC("tcx/ingress")
 int shoal_receive(struct __sk_buff *skb)
 {
-	const struct tunneled *t = tunneled_tcp(skb);
-	if (!t || skb->pkt_type != PACKET_HOST || !may_bypass(&t->inner))
+	struct cargo load;
+	const struct tunneled *t = in_tunnel(skb, &load);
+	if (t && load.proto == IPPROTO_UDP) {
+		set_in_turn(true); // a CPU finishes one device's batch before it takes another device's packets
+		return TC_ACT_UNSPEC;
+	}
+	if (!t || skb->pkt_type != PACKET_HOST || !may_bypass(&load))
 		return TC_ACT_UNSPEC;
 	const struct outer *o = &t->outer;
-	struct copy *c = copy_of(bpf_ntohl(o->vni) >> 8, t->inner.eth.h_source, 0);
+	struct copy *c = copy_of(bpf_ntohl(o->vni) >> 8, t->inner.h_source, 0);
 	if (!c)
 		return TC_ACT_UNSPEC;
 	const struct peer *p = &c->peer;
 	__u64 now = bpf_jiffies64();
-	if (now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex || stays_behind(skb, t, c, now))
+	if (now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex || stays_behind(skb, &load, c, now))
 		return TC_ACT_UNSPEC;
 	const struct outer *sent = (const void *)p->headers;
-	const __u16 *to = (const void *)t->inner.eth.h_dest;
+	const __u16 *to = (const void *)t->inner.h_dest;
 	if (o->ip.saddr != sent->ip.daddr || o->ip.daddr != sent->ip.saddr || o->vni != sent->vni || to[0] != p->own[0] || to[1] != p->own[1] ||
 	    to[2] != p->own[2])
 		return TC_ACT_UNSPEC;
 	// The kernel deals with damaged packets, and copies signs of congestion inward (RFC 6040).
 	__u8 ecn = o->ip.tos & ECN_CE;
-	if (bpf_ntohs(o->ip.tot_len) != skb->len - ETH_HLEN || ip_checksum(&o->ip) || (ecn && ecn != (t->inner.ip.tos & ECN_CE)) || !intact(now))
+	if (bpf_ntohs(o->ip.tot_len) != skb->len - ETH_HLEN || ip_checksum(&o->ip) || (ecn && ecn != load.ecn) || !intact(now))
 		return TC_ACT_UNSPEC;
 
 	// If this program wrote into packets, the kernel would make every packet of the host writable first.
@@ -388,7 +389,8 @@ int shoal_receive(struct __sk_buff *skb)
 	skb->cb[1] = WORD(to, 4);
 	skb->cb[2] = WORD(to, 8);
 	if (bpf_skb_adjust_room(skb, -(int)sizeof(*o), BPF_ADJ_ROOM_MAC,
-				BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | (takes_large ? ADJ_ROOM_DECAP_L4_UDP : 0)))
+				BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET | (takes_large ? ADJ_ROOM_DECAP_L4_UDP : 0) |
+					(load.ipv6 ? ADJ_ROOM_DECAP_L3_IPV6 : 0)))
 		return TC_ACT_UNSPEC;
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); // the device may have checked the outer checksum only
 	return cross(skb, p->host_end, RECEIVED);
@@ -397,11 +399,12 @@ int shoal_receive(struct __sk_buff *skb)
 // restore_macs completes the work of shoal_receive.
 static __always_inline bool restore_macs(struct __sk_buff *skb)
 {
-	void *eth = first(skb, ETH_HLEN);
+	struct ethhdr *eth = first(skb, ETH_HLEN);
 	if (!eth)
 		return false;
 	WORD(eth, 0) = skb->cb[0];
 	WORD(eth, 4) = skb->cb[1];
 	WORD(eth, 8) = skb->cb[2];
+	eth->h_proto = skb->protocol;
 	return true;
 }

@@ -7,6 +7,7 @@
 #pragma clang attribute push(__attribute__((preserve_access_index)), apply_to = record)
 union nf_inet_addr {
 	__be32 ip;
+	__be32 ip6[4];
 };
 union nf_conntrack_man_proto {
 	__be16 all;
@@ -79,6 +80,7 @@ extern int bpf_ct_set_nat_info(struct nf_conn___init *, union nf_inet_addr *, in
 extern struct nf_conn *bpf_ct_insert_entry(struct nf_conn___init *) __ksym;
 
 const volatile __u32 udp_left; // jiffies that conntrack must still remember a UDP stream for
+const volatile __u32 young_left; // and a UDP flow that is no stream yet
 // How long conntrack remembers a TCP connection that is open, or that one side has closed. 0: the
 // programs leave TCP to conntrack.
 const volatile __u32 open_ms, half_closed_ms;
@@ -93,20 +95,21 @@ struct tracked {
 	__u32 mark;
 	__s32 left; // jiffies
 	bool reply;
+	bool confirmed; // the rules have accepted its first packet
 	bool answered; // the rules have accepted packets of both directions
 	bool opening;  // it has seen a SYN, and no SYN in return
 	bool assured;  // TCP's handshake is complete, or UDP is a stream
 };
 
-// look_up returns a flow's entry, which the caller releases, or NULL.
-static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const struct flow *f, __u8 proto, struct tracked *c)
+// entry_of returns the entry of a bpf_sock_tuple, which the caller releases, or NULL. It sets all but c->to.
+static __always_inline struct nf_conn *entry_of(struct __sk_buff *skb, void *tuple, const __u32 size, __u8 proto, struct tracked *c)
 {
-	struct bpf_sock_tuple t = {.ipv4 = {f->src, f->dst, f->sport, f->dport}};
 	struct bpf_ct_opts___shoal opts = {.netns_id = -1, .l4proto = proto};
-	struct nf_conn *ct = bpf_skb_ct_lookup(skb, &t, sizeof(t.ipv4), &opts, sizeof(opts));
+	struct nf_conn *ct = bpf_skb_ct_lookup(skb, tuple, size, &opts, sizeof(opts));
 	if (!ct)
 		return NULL;
-	c->answered = (ct->status & (IPS_SEEN_REPLY | IPS_CONFIRMED | IPS_DYING)) == (IPS_SEEN_REPLY | IPS_CONFIRMED);
+	c->confirmed = (ct->status & (IPS_CONFIRMED | IPS_DYING)) == IPS_CONFIRMED;
+	c->answered = c->confirmed && ct->status & IPS_SEEN_REPLY;
 	c->assured = ct->status & IPS_ASSURED;
 	c->opening = proto == IPPROTO_TCP && ct->proto.tcp.state == TCP_CONNTRACK_SYN_SENT;
 	// In this order: another CPU reads the clock, sets the time, and then the status.
@@ -115,8 +118,18 @@ static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const stru
 	c->left = timeout - (__u32)bpf_jiffies64();
 	c->mark = ct->mark;
 	c->reply = opts.dir != 0;
+	return ct;
+}
+
+// look_up returns a flow's entry, which the caller releases, or NULL.
+static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const struct flow *f, __u8 proto, struct tracked *c)
+{
+	struct bpf_sock_tuple t = {.ipv4 = {f->src, f->dst, f->sport, f->dport}};
+	struct nf_conn *ct = entry_of(skb, &t, sizeof(t.ipv4), proto, c);
+	if (!ct)
+		return NULL;
 	// A packet leaves as the other direction's would arrive.
-	if (opts.dir == 0) {
+	if (!c->reply) {
 		c->to.src = ct->tuplehash[1].tuple.dst.u3.ip;
 		c->to.sport = ct->tuplehash[1].tuple.dst.u.all;
 		c->to.dst = ct->tuplehash[1].tuple.src.u3.ip;

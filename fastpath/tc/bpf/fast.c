@@ -4,6 +4,8 @@
 #include "brief.h"
 #include "bypass.h"
 #include "conntrack.h"
+#include "datagrams.h"
+#include "ipv6.h"
 #include "packet.h"
 #include "recent.h"
 #include "rescue.h"
@@ -39,10 +41,10 @@ static __always_inline __u32 table_of(const struct tracked *c)
 // routed finds the way of a connection's packet.
 static __always_inline bool routed(struct __sk_buff *skb, const struct packet *p, const struct tracked *c, struct way *w)
 {
-	if (!c->answered || (c->mark && (c->mark & ~NODE_MASK) != node_mark))
+	if (c->mark && (c->mark & ~NODE_MASK) != node_mark)
 		return false;
 	const struct hop *r = route_to(skb, c->to.dst, c->reply ? table_of(c) : 0);
-	if (!r || r->dev == p->from || p->size > r->mtu)
+	if (!r || r->dev == p->from || p->size > r->mtu || !is_accepted(p, c, r->dev == vxlan))
 		return false;
 	// Of what uses the egress link, only ports that are published on this node.
 	if ((p->from == way_out && (c->mark != node_mark || c->reply)) || (r->dev == way_out && (c->mark != node_mark || !c->reply)))
@@ -95,10 +97,7 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 	bool foreign = back->dev != p->from;
 	if (foreign && (p->from != vxlan || back->dev != way_out || !p->node))
 		return false;
-	if (p->stalls) {
-		struct flow probes = reversed(&p->flow);
-		stall(&probes, p);
-	}
+	stall(p);
 	if (has_visits && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(skb, p)) {
 		if (p->flags == SYN)
 			busy(p->now);
@@ -114,45 +113,29 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 	return ok;
 }
 
-// forward passes on a packet that came by device from, or returns TC_ACT_UNSPEC if the packet has to
-// meet the rules.
-static __always_inline int forward(struct __sk_buff *skb, __u32 from, bool received)
+// prepare reads a packet into p, and changes its headers for the next hop. It returns the next device, or 0 if
+// the packet has to meet the rules.
+static __always_inline __u32 prepare(struct __sk_buff *skb, struct packet *p)
 {
 	struct headers *h = pulled(skb, UDP_HEADERS);
-	if (!h)
-		return TC_ACT_UNSPEC;
-	if (host_end && from == vxlan && !received)
-		heard(h);
-	if (!PLAIN(h->ip) || h->ip.ttl <= 1 || bpf_ntohs(h->ip.tot_len) != skb->len - ETH_HLEN || skb->vlan_present)
-		return TC_ACT_UNSPEC;
-	struct packet p = {
-		.now = bpf_jiffies64(),
-		.flow = flow_of(h),
-		.from = from,
-		.node = h->eth.h_source[4] << 8 | h->eth.h_source[5],
-		.proto = h->ip.protocol,
-	};
-	if (p.proto == IPPROTO_UDP) {
-		// The VXLAN device delivers batches, and the program gets all of one before the rules get any.
-		// So a datagram would overtake the fragments before it.
-		if (from == vxlan)
-			return TC_ACT_UNSPEC;
-		p.size = split_size(skb, h, sizeof(h->udp));
-	} else if (p.proto == IPPROTO_TCP && (h = pulled(skb, sizeof(*h)))) {
-		p.size = wire_size(skb, h);
-		p.seq = WORD(h, AT(tcp.seq));
-		p.ack = WORD(h, AT(tcp.ack_seq));
-		p.flags = flags_of(h);
-		p.has_data = skb->len > AT(tcp) + h->tcp.doff * 4;
-		p.stalls = p.flags == ACK && !h->tcp.window;
+	if (!h || !PLAIN(h->ip) || h->ip.ttl <= 1 || bpf_ntohs(h->ip.tot_len) != skb->len - ETH_HLEN)
+		return 0;
+	p->flow = flow_of(h);
+	p->node = h->eth.h_source[4] << 8 | h->eth.h_source[5];
+	p->proto = h->ip.protocol;
+	if (p->proto == IPPROTO_UDP && (p->from != vxlan || (host_end && may_arrive()))) {
+		p->size = split_size(skb, h, sizeof(h->udp));
+	} else if (p->proto == IPPROTO_TCP && (h = pulled(skb, sizeof(*h)))) {
+		p->size = split_size(skb, h, h->tcp.doff * 4);
+		read_tcp(skb, h, AT(tcp), p);
 	} else {
-		return TC_ACT_UNSPEC;
+		return 0;
 	}
 	struct way w = {};
-	if (!(p.flags == ACK && !p.stalls && recall(&p, &w)) && !find(skb, &p, &w)) {
-		if (p.flags & (SYN | FIN | RST))
-			stir(&p.flow, p.now);
-		return in_sockets && from != vxlan && from != way_out ? rescue(skb) : TC_ACT_UNSPEC;
+	if (!(p->flags == ACK && !p->stalls && recall(p, &w)) && !find(skb, p, &w)) {
+		if (p->flags & (SYN | FIN | RST))
+			stir(&p->flow, p->now);
+		return 0;
 	}
 
 	copy_words(h, w.hop.macs, sizeof(w.hop.macs));
@@ -160,14 +143,29 @@ static __always_inline int forward(struct __sk_buff *skb, __u32 from, bool recei
 	h->ip.check = sum + (sum >= 0xffff);
 	h->ip.ttl--;
 	skb->priority = w.hop.dev == vxlan ? priority_of(h) : 0; // as after routing, or after a veth
-	if (!same(&p.flow, &w.to))
-		rewrite(skb, h, p.proto, &p.flow, &w.to);
+	if (!same(&p->flow, &w.to))
+		rewrite(skb, h, p->proto, &p->flow, &w.to);
+	return w.hop.dev;
+}
+
+// forward passes on a packet that came by device from, or returns TC_ACT_UNSPEC if the packet has to
+// meet the rules.
+static __always_inline int forward(struct __sk_buff *skb, __u32 from)
+{
+	struct packet p = {.now = bpf_jiffies64(), .from = from};
+	__u32 dev = 0;
+	if (skb->protocol == bpf_htons(ETH_P_IP))
+		dev = prepare(skb, &p);
+	else if (skb->protocol == bpf_htons(ETH_P_IPV6))
+		dev = prepare6(skb, &p);
+	if (!dev)
+		return in_sockets && p.proto == IPPROTO_TCP && from != vxlan && from != way_out ? rescue(skb) : TC_ACT_UNSPEC;
 	skb->mark = 0;
-	if (w.hop.dev == vxlan)
+	if (dev == vxlan)
 		return host_end ? encapsulate(skb) : bpf_redirect(vxlan, 0);
 	// bpf_redirect_peer overtakes packets that met the rules, which wait in the veth's queue. TCP puts data
 	// back in order, but a reset that overtakes the handshake's ACK hides the connection from its server.
-	return p.proto == IPPROTO_TCP && !(p.flags & RST) ? bpf_redirect_peer(w.hop.dev, 0) : bpf_redirect(w.hop.dev, 0);
+	return p.proto == IPPROTO_TCP && !(p.flags & RST) ? bpf_redirect_peer(dev, 0) : bpf_redirect(dev, 0);
 }
 
 // shoal_fast is at the ingress of a network's devices.
@@ -193,6 +191,14 @@ int shoal_fast(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	}
 
-	int verdict = skb->protocol == bpf_htons(ETH_P_IP) && skb->pkt_type == PACKET_HOST ? forward(skb, from, received) : TC_ACT_UNSPEC;
-	return received && verdict == TC_ACT_UNSPEC ? bpf_redirect(vxlan, BPF_F_INGRESS) : verdict;
+	bool for_node = skb->pkt_type == PACKET_HOST;
+	if (host_end && from == vxlan && !received && for_node)
+		heard(skb);
+	int verdict = for_node && !skb->vlan_present ? forward(skb, from) : TC_ACT_UNSPEC;
+	if (!host_end || from != vxlan || verdict != TC_ACT_UNSPEC)
+		return verdict;
+	if (received)
+		return bpf_redirect(vxlan, BPF_F_INGRESS);
+	set_in_turn(false);
+	return TC_ACT_UNSPEC;
 }

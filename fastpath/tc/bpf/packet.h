@@ -99,9 +99,20 @@ static __always_inline bool is_tcp(const struct headers *h)
 	return h->eth.h_proto == bpf_htons(ETH_P_IP) && PLAIN(h->ip) && h->ip.protocol == IPPROTO_TCP;
 }
 
-static __always_inline __u8 flags_of(const struct headers *h)
+static __always_inline __u8 tcp_flags(const struct tcphdr *tcp)
 {
-	return ((const __u8 *)&h->tcp)[13] & (FIN | SYN | RST | ACK);
+	return ((const __u8 *)tcp)[13] & (FIN | SYN | RST | ACK);
+}
+
+// read_tcp fills in what a packet has in its TCP header, which is at an offset of data.
+static __always_inline void read_tcp(struct __sk_buff *skb, const void *data, const __u32 at, struct packet *p)
+{
+	const struct tcphdr *tcp = data + at;
+	p->seq = tcp->seq;
+	p->ack = tcp->ack_seq;
+	p->flags = tcp_flags(tcp);
+	p->has_data = skb->len > at + tcp->doff * 4;
+	p->stalls = p->flags == ACK && !tcp->window;
 }
 
 // split_size is the size of the IP packet, or of the packets that it will be split into.
@@ -109,12 +120,6 @@ static __always_inline __u32 split_size(struct __sk_buff *skb, const struct head
 {
 	__u32 segment = skb->gso_size;
 	return segment ? sizeof(h->ip) + transport_header + segment : bpf_ntohs(h->ip.tot_len);
-}
-
-// wire_size is the split_size of a TCP packet.
-static __always_inline __u32 wire_size(struct __sk_buff *skb, const struct headers *h)
-{
-	return split_size(skb, h, h->tcp.doff * 4);
 }
 
 // priority_of is the priority that routing gives a packet for its type of service (tc-prio(8)).
@@ -183,6 +188,12 @@ static __always_inline __u32 hash_of(const struct flow *f)
 	const __u64 golden = 0x9e3779b97f4a7c15;
 	__u64 h = ((__u64)f->src << 32 | f->dst) * golden;
 	return (h ^ h >> 32 ^ cookie << 32 ^ (__u32)f->sport << 16 ^ f->dport) * golden >> 32;
+}
+
+static __always_inline __u64 *only(void *map)
+{
+	__u32 zero = 0;
+	return bpf_map_lookup_elem(map, &zero);
 }
 
 // place_of returns a flow's element of an array that has 1 << bits.

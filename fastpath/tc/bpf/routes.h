@@ -23,26 +23,45 @@ struct {
 	__type(value, struct route);
 } routes SEC(".maps");
 
+static __always_inline void *route_place(void *map, __u32 key)
+{
+	__u32 place = (key + ((__u32)cookie << 8)) * 0x9e3779b1 >> (32 - ROUTES_BITS);
+	return bpf_map_lookup_elem(map, &place);
+}
+
+// ask_route asks the kernel. It returns for how many jiffies hop may be kept, or 0 and leaves hop alone.
+static __always_inline __u32 ask_route(struct __sk_buff *skb, struct bpf_fib_lookup *q, __u32 flags, struct hop *hop)
+{
+	q->ifindex = skb->ifindex;
+	q->tot_len = sizeof(struct iphdr); // with a length the lookup returns the route's MTU
+	long rc = bpf_fib_lookup(skb, q, sizeof(*q), flags);
+	if (rc != BPF_FIB_LKUP_RET_SUCCESS && rc != BPF_FIB_LKUP_RET_NO_NEIGH)
+		return 0;
+	*hop = (struct hop){q->ifindex, rc ? 0 : q->mtu_result};
+	__builtin_memcpy(hop->macs, q->dmac, ETH_ALEN);
+	__builtin_memcpy((__u16 *)hop->macs + ETH_ALEN / 2, q->smac, ETH_ALEN);
+	return rc ? 1 : hold;
+}
+
 // route_to returns the route to an address in a table (0: the main table), or NULL if there is none.
 // The result is valid until the next call.
 static __always_inline const struct hop *route_to(struct __sk_buff *skb, __be32 dst, __u32 table)
 {
-	__u32 place = (bpf_ntohl(dst) + (table << 16) + ((__u32)cookie << 8)) * 0x9e3779b1 >> (32 - ROUTES_BITS);
-	struct route *r = bpf_map_lookup_elem(&routes, &place);
+	struct route *r = route_place(&routes, bpf_ntohl(dst) + (table << 16));
 	__u64 now = bpf_jiffies64();
 	if (!r)
 		return NULL;
 	if (r->cookie == cookie && r->dst == dst && r->table == table && now < r->until)
 		return &r->hop;
 
-	// With a length the lookup returns the route's MTU.
-	struct bpf_fib_lookup q = {.family = AF_INET, .ifindex = skb->ifindex, .ipv4_dst = dst, .tot_len = sizeof(struct iphdr)};
+	struct bpf_fib_lookup q = {.family = AF_INET, .ipv4_dst = dst};
 	*(__u32 *)&q.h_vlan_proto = table; // tbid, in newer headers
-	long rc = bpf_fib_lookup(skb, &q, sizeof(q), table ? BPF_FIB_LOOKUP_DIRECT | FIB_LOOKUP_TBID : 0);
-	if (rc != BPF_FIB_LKUP_RET_SUCCESS && rc != BPF_FIB_LKUP_RET_NO_NEIGH)
+	__u32 lasts = ask_route(skb, &q, table ? BPF_FIB_LOOKUP_DIRECT | FIB_LOOKUP_TBID : 0, &r->hop);
+	if (!lasts)
 		return NULL;
-	*r = (struct route){.cookie = cookie, .until = now + (rc ? 1 : hold), .dst = dst, .table = table, .hop = {q.ifindex, rc ? 0 : q.mtu_result}};
-	__builtin_memcpy(r->hop.macs, q.dmac, ETH_ALEN);
-	__builtin_memcpy((__u16 *)r->hop.macs + ETH_ALEN / 2, q.smac, ETH_ALEN);
+	r->cookie = cookie;
+	r->until = now + lasts;
+	r->dst = dst;
+	r->table = table;
 	return &r->hop;
 }

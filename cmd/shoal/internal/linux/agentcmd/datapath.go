@@ -27,7 +27,8 @@ func pickFastPath(cfg *agent.Config, want string, notices *nl.Notices) (end func
 		cfg.FastPathReason = oneLine(err)
 		return func() error { return nil }
 	}
-	parts, reason := tc.Config{Notices: notices}, "the kernel has eBPF with connection tracking"
+	parts := tc.Config{Notices: notices, IPVS: cfg.VIP.Name() == "ipvs"}
+	reason := "the kernel has eBPF with connection tracking"
 	if want == "network" {
 		reason += "; --fast-path network turns the host bypass off, and balancing in sockets"
 	} else {
