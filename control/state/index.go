@@ -63,6 +63,21 @@ func (s *State) countPublished(networkID string, by int) {
 	}
 }
 
+// indexPorts notes that a service publishes other ports.
+func (s *State) indexPorts(service string, was, is []spec.Port) {
+	for _, p := range was {
+		names := slices.DeleteFunc(s.publishers[p.Published], func(name string) bool { return name == service })
+		if s.publishers[p.Published] = names; len(names) == 0 {
+			delete(s.publishers, p.Published)
+		}
+	}
+	for _, p := range is {
+		if i, found := slices.BinarySearch(s.publishers[p.Published], service); !found {
+			s.publishers[p.Published] = slices.Insert(s.publishers[p.Published], i, service)
+		}
+	}
+}
+
 // orderNode adds a node to the list of nodes by ID.
 func (s *State) orderNode(n *node) {
 	i, _ := slices.BinarySearchFunc(s.order, n.ID, func(o *node, id string) int { return cmp.Compare(o.ID, id) })

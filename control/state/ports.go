@@ -101,7 +101,7 @@ func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
 			return "Shoal's own: " + what
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.svcNames)) {
+	for _, name := range s.publishers[p.Published] {
 		v := s.services[s.svcNames[name]]
 		for _, q := range v.Ports {
 			if v.ID != self && s.clash(p, q) && (p.Mode != spec.PortHost || q.Mode != spec.PortHost) {
@@ -254,6 +254,7 @@ func (s *State) setPorts(v *service, ports []spec.Port, ingress string) {
 	}
 	s.countPublished(v.Ingress, -1)
 	s.countPublished(ingress, 1)
+	s.indexPorts(v.Spec.Name, v.Ports, ports)
 	v.Ports, v.Ingress = ports, ingress
 }
 

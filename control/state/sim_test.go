@@ -702,7 +702,14 @@ func checkInvariants(t tb, s *State) {
 			t.Fatalf("node %s: index of tasks is wrong", id)
 		}
 	}
+	publishers := map[uint16][]string{}
+	for _, name := range slices.Sorted(maps.Keys(svcNames)) {
+		for _, p := range s.services[svcNames[name]].Ports {
+			publishers[p.Published] = slices.Compact(append(publishers[p.Published], name))
+		}
+	}
 	for what, ok := range map[string]bool{
+		"publishers": maps.EqualFunc(publishers, s.publishers, slices.Equal[[]string]),
 		"task names": maps.Equal(names, s.taskNames), "folded task names": maps.Equal(folds(names), s.taskFolds), "removed": maps.Equal(removed, s.removed), "service names": maps.Equal(svcNames, s.svcNames),
 		"network names": maps.Equal(netNames, s.netNames), "VNIs": maps.Equal(vnis, s.vnis), "numbers": maps.Equal(numbers, s.numbers),
 		"published ports": maps.Equal(published, s.everywhere), "node names": maps.EqualFunc(nodeNames, s.nodeNames, slices.Equal[[]string]),

@@ -263,6 +263,7 @@ func restore(b []byte) (*State, error) {
 			}
 			s.routing.add(v, v.Spec.Routes)
 			s.nameService(v)
+			s.indexPorts(v.Spec.Name, nil, v.Ports)
 		}
 	}
 	for _, b := range in.Blobs {

@@ -61,11 +61,12 @@ type State struct {
 	certified uint64     // index of the last change to a node's certificate
 	hasOld    bool       // a node has a lower feature level than levelLarge
 
-	everywhere map[string]bool  // networks that published ports lead to, by ID
-	svcFolds   map[string]int   // how many of svcNames are this one in lower case
-	standalone map[string]*task // tasks without a service
-	order      []*node          // by ID
-	position   map[string]int   // in order, by ID
+	everywhere map[string]bool     // networks that published ports lead to, by ID
+	publishers map[uint16][]string // sorted names of the services that publish a port
+	svcFolds   map[string]int      // how many of svcNames are this one in lower case
+	standalone map[string]*task    // tasks without a service
+	order      []*node             // by ID
+	position   map[string]int      // in order, by ID
 
 	// Of the command at hand.
 	marked    []string // see Effect
@@ -150,7 +151,7 @@ func New() *State {
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
 		taskNames: map[string]string{}, taskFolds: map[string]int{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
 		everywhere: map[string]bool{}, svcFolds: map[string]int{}, standalone: map[string]*task{}, position: map[string]int{},
-		volumes: newLedger(), users: newUsers(), audit: newAuditLog(),
+		volumes: newLedger(), users: newUsers(), audit: newAuditLog(), publishers: map[uint16][]string{},
 	}
 }
 
