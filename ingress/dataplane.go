@@ -39,6 +39,11 @@ func (Target) Same(a, b State) bool {
 		maps.EqualFunc(a.tasks, b.tasks, slices.Equal)
 }
 
+// ApplyAll implements reconcile.Batcher, also for a Dataplane that does not.
+func (t Target) ApplyAll(ctx context.Context, ops []reconcile.Op) []error {
+	return reconcile.ApplyAll(ctx, t.Dataplane, ops)
+}
+
 // Diff implements reconcile.Target.
 func (Target) Diff(want, have State, now time.Time) ([]reconcile.Op, time.Time) {
 	return Diff(want, have, now)

@@ -77,6 +77,20 @@ type Batcher interface {
 	ApplyAll(ctx context.Context, ops []Op) []error
 }
 
+// ApplyAll carries operations out: together if to is a [Batcher], and otherwise one by one.
+func ApplyAll(ctx context.Context, to interface {
+	Apply(context.Context, Op) error
+}, ops []Op) []error {
+	if b, ok := to.(Batcher); ok {
+		return b.ApplyAll(ctx, ops)
+	}
+	errs := make([]error, len(ops))
+	for i, op := range ops {
+		errs[i] = to.Apply(ctx, op)
+	}
+	return errs
+}
+
 // Comparer is a Target that tells whether two wants ask for the same.
 type Comparer[W any] interface {
 	Same(a, b W) bool
@@ -490,10 +504,7 @@ func (l *Loop[W, H]) apply(ctx context.Context, ops []Op) []error {
 	if len(ops) == 0 {
 		return nil
 	}
-	if b, ok := l.target.(Batcher); ok {
-		return b.ApplyAll(ctx, ops)
-	}
-	return []error{l.target.Apply(ctx, ops[0])}
+	return ApplyAll(ctx, l.target, ops)
 }
 
 // held tells whether an object is backing off, and for how much longer.

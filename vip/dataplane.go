@@ -73,14 +73,7 @@ func (Target) Same(a, b State) bool {
 
 // ApplyAll implements reconcile.Batcher, also for a Dataplane that does not.
 func (t Target) ApplyAll(ctx context.Context, ops []reconcile.Op) []error {
-	if b, ok := t.Dataplane.(reconcile.Batcher); ok {
-		return b.ApplyAll(ctx, ops)
-	}
-	errs := make([]error, len(ops))
-	for i, op := range ops {
-		errs[i] = t.Apply(ctx, op)
-	}
-	return errs
+	return reconcile.ApplyAll(ctx, t.Dataplane, ops)
 }
 
 // Diff implements reconcile.Target.

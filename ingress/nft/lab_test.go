@@ -252,9 +252,9 @@ func pass[S any](t testing.TB, target reconcile.Target[S, S], want S) (int, erro
 	}
 	ops, _ := target.Diff(want, have, time.Now())
 	var errs []error
-	for _, op := range ops {
-		if err := target.Apply(ctx, op); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", op, err))
+	for i, err := range reconcile.ApplyAll(ctx, target, ops) {
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", ops[i], err))
 		}
 	}
 	return len(ops), errors.Join(errs...)
