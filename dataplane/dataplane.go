@@ -207,6 +207,8 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 	for _, p := range d.planes {
 		wg.Go(func() { p.run(ctx) })
 	}
+	gone := newGoneVIPs()
+	wg.Go(func() { gone.run(ctx, d.cfg.Sources.Gone) })
 	if d.cfg.Watch != nil {
 		wg.Go(func() { d.cfg.Watch(ctx, func(changes []overlay.Change) { d.heed(ctx, changes) }) })
 	}
@@ -226,9 +228,7 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 			default:
 			}
 		}
-		if gone := d.compose(); len(gone) > 0 {
-			wg.Go(func() { d.cfg.Sources.Gone(ctx, gone) })
-		}
+		gone.add(d.compose())
 	}
 }
 
