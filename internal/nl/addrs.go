@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/netip"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -66,8 +67,24 @@ func ListAddrs(dev int) (out []Addr, err error) {
 	return out, nil
 }
 
+// addrChanges is held for reading during [ChangeAddr], and for writing by a dump that was interrupted.
+var addrChanges sync.RWMutex
+
+// ChangeAddr calls change, which adds or removes one address. Each such change interrupts the dumps of addresses, so
+// none would finish during a long series. Here the series pauses for this process's dumps.
+func ChangeAddr(change func() error) error {
+	addrChanges.RLock()
+	defer addrChanges.RUnlock()
+	return change()
+}
+
 func appendAddrs(to []Addr, family, dev int) ([]Addr, error) {
+	tries := 0
 	return Dump(func() ([]Addr, error) {
+		if tries++; tries > 1 {
+			addrChanges.Lock()
+			defer addrChanges.Unlock()
+		}
 		out := to
 		err := request(unix.RTM_GETADDR, unix.NLM_F_DUMP, addrRequest(family, dev), func(m []byte) {
 			if a, ok := parseAddr(m); ok && int(m[0]) == family && (dev == 0 || a.Dev == dev) {

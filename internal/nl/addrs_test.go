@@ -1,11 +1,15 @@
 package nl
 
 import (
+	"errors"
+	"net"
 	"net/netip"
 	"os/exec"
 	"slices"
+	"sync/atomic"
 	"testing"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -35,5 +39,45 @@ func TestLoAddrs(t *testing.T) {
 		if !slices.EqualFunc(got, want, func(x, y Addr) bool { return x.Prefix == y.Prefix && x.Label == y.Label }) {
 			t.Errorf("family %d: got %v, want %v", family, got, want)
 		}
+	}
+}
+
+// TestListAddrsDuringChanges: a long list can be read while this process changes it without a pause.
+func TestListAddrsDuringChanges(t *testing.T) {
+	const there = 1500
+	ns, lo := testSpace(t), &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: Loopback}}
+	change := func(i int, op func(netlink.Link, *netlink.Addr) error) error {
+		a := &netlink.Addr{IPNet: netlink.NewIPNet(net.IPv4(10, 0, byte(i>>8), byte(i)))}
+		return ChangeAddr(func() error { return op(lo, a) })
+	}
+	err := Do(ns, func() (err error) {
+		for i := 0; i < there && err == nil; i++ {
+			err = change(i, netlink.AddrAdd)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var done atomic.Bool
+	changed := make(chan error)
+	go func() {
+		changed <- Do(ns, func() (err error) {
+			for !done.Load() && err == nil {
+				err = errors.Join(change(there, netlink.AddrAdd), change(there, netlink.AddrDel))
+			}
+			return err
+		})
+	}()
+	for range 50 {
+		var got []Addr
+		if err := Do(ns, func() (err error) { got, err = ListAddrs(0); return err }); err != nil || len(got) < there {
+			t.Errorf("listed %d of %d addresses: %v", len(got), there, err)
+			break
+		}
+	}
+	done.Store(true)
+	if err := <-changed; err != nil {
+		t.Fatal(err)
 	}
 }

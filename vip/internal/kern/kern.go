@@ -155,7 +155,7 @@ func AddAddrs(ops []vip.SetServer) []error {
 		if op.Have.Addressed {
 			continue
 		}
-		switch err := netlink.AddrAdd(lo, loAddr(a)); {
+		switch err := nl.ChangeAddr(func() error { return netlink.AddrAdd(lo, loAddr(a)) }); {
 		case nl.Exists(err) && a.Is4():
 			ours, err := have()
 			if err != nil {
@@ -193,7 +193,7 @@ func DelAddr(a netip.Addr) error {
 	}
 	// With the label given, the kernel deletes no address that lacks it
 	// (inet_rtm_deladdr).
-	if err := netlink.AddrDel(lo, loAddr(a)); err != nil && !nl.Absent(err) {
+	if err := nl.ChangeAddr(func() error { return netlink.AddrDel(lo, loAddr(a)) }); err != nil && !nl.Absent(err) {
 		return fmt.Errorf("vip %s: remove address from lo: %w", a, err)
 	}
 	return nil
