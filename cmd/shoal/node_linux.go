@@ -12,19 +12,16 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/agentcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/cnicmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
+	_ "github.com/shoalnet/shoal/cmd/shoal/internal/linux/taskhelper" // runs shims before main
 	"github.com/shoalnet/shoal/cni"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"
-	"github.com/shoalnet/shoal/runtime/process"
 )
 
 // runHelper ends the process if it was started as a helper of the agent, or as a CNI plugin.
 func runHelper() {
 	// The helpers of a task are this binary, too: they never come back here.
-	if handled, code := process.Dispatch(os.Args); handled {
-		os.Exit(code)
-	}
 	if handled, code := container.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}

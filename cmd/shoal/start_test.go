@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestNoSlowStart: each command and each helper of a task runs the init functions of all packages.
+// TestNoSlowStart: each command runs the init functions of all packages.
 func TestNoSlowStart(t *testing.T) {
 	deps, err := exec.Command("go", "list", "-deps", ".").Output()
 	if err != nil {

@@ -213,6 +213,7 @@ func (r *Runtime) startShim(ctx context.Context, t runtime.Task) (rd ready, p *o
 	cmd := exec.Command(r.cfg.Exe[0], args...)
 	cmd.Dir = "/"
 	cmd.Stderr = errLog
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // from its start: Go keeps memory for each processor
 	more, err := shimFiles(t)
 	if err != nil {
 		_ = pw.Close()
