@@ -160,7 +160,8 @@ func New(cfg Config) *Dataplane {
 		cfg.Log = slog.Default()
 	}
 	return &Dataplane{log: cfg.Log,
-		reader: &kern.Reader{Notices: cfg.Notices, Read: observe, Settings: anySettingsFault, Concerns: concerns, Silent: true}}
+		reader: &kern.Reader{Notices: cfg.Notices, Read: observe, Settings: anySettingsFault, Concerns: concerns, Silent: true,
+			Lost: lost}}
 }
 
 // Name implements vip.Dataplane.

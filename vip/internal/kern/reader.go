@@ -30,6 +30,8 @@ type Reader struct {
 	// Silent is set if servers can change without a notice. All of them are then read every second, or as often as
 	// takes a twentieth of the time.
 	Silent bool
+	// Lost, if set, quickly reports whether the namespace lacks servers that were read. All are then read at once.
+	Lost func(have vip.Network) (bool, error)
 
 	read map[string]*reading // by namespace
 }
@@ -135,6 +137,12 @@ func (d *Reader) observe(w vip.Network) (vip.Network, error) {
 		have.Servers = replace(r.have.Servers, have.Servers, scope)
 	default:
 		have = r.have
+	}
+	if scope != nil && d.Lost != nil {
+		var lost bool
+		if err := nl.Do(w.Namespace, func() (err error) { lost, err = d.Lost(have); return err }); err != nil || lost {
+			return d.observe(w) // without the last reading
+		}
 	}
 	if r.stamp, r.want, r.have, r.applied = stamp, w.Servers, have, nil; noticed {
 		if d.read == nil {
