@@ -35,6 +35,9 @@ func buildCluster(t *testing.T, bypass bool) *cluster {
 // onEachKernel runs a test with all that this kernel has, and with what some older versions have.
 func onEachKernel(t *testing.T, test func(*testing.T, Lacks), versions ...string) {
 	t.Run("all", func(t *testing.T) { test(t, Lacks{}) })
+	if os.Getenv("SHOAL_TEST_VM") != "" { // other guests have those versions themselves
+		return
+	}
 	for _, v := range versions {
 		if l, _ := LacksOf(v); l.Here() != (Lacks{}).Here() {
 			t.Run(v, func(t *testing.T) { test(t, l) })
