@@ -17,7 +17,6 @@ import (
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/overlay/vxlan"
 	policynft "github.com/shoalnet/shoal/policy/nft"
-	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip/ipvs"
 	vipnft "github.com/shoalnet/shoal/vip/nft"
@@ -45,8 +44,8 @@ func (b *bench) endpoints(counts []int) (err error) {
 	if err := nl.Create(task); err != nil {
 		return err
 	}
-	cluster := newMadeUp(task)
-	cfg := dataplane.Config{Self: madeUpNode(0), Instance: instance, Sources: cluster, OnPass: func(string, reconcile.Pass) {},
+	cluster, mended := newMadeUp(task), make(repairs, 1)
+	cfg := dataplane.Config{Self: madeUpNode(0), Instance: instance, Sources: cluster, OnPass: mended.note,
 		Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))}
 	end, err := b.planes(&cfg)
 	if err != nil {
@@ -59,7 +58,7 @@ func (b *bench) endpoints(counts []int) (err error) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { d.Run(ctx, cluster) })
-	return b.endpointRows(ctx, d, cluster, counts)
+	return b.endpointRows(ctx, d, cluster, mended, counts)
 }
 
 // planes gives cfg the planes that an agent would have.
@@ -96,7 +95,9 @@ func (b *bench) planes(cfg *dataplane.Config) (end func(), err error) {
 	}, nil
 }
 
-func (b *bench) endpointRows(ctx context.Context, d *dataplane.Dataplane, cluster *madeUp, counts []int) error {
+func (b *bench) endpointRows(ctx context.Context, d *dataplane.Dataplane, cluster *madeUp, mended repairs,
+	counts []int,
+) error {
 	// apply returns how long the kernel takes to follow some steps, and the CPU time of them and of a pause.
 	apply := func(steps []func(), pause time.Duration) (took, cpu float64, err error) {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
@@ -118,7 +119,7 @@ func (b *bench) endpointRows(ctx context.Context, d *dataplane.Dataplane, cluste
 		return took, (ownCPU() - before).Seconds(), nil
 	}
 	fmt.Printf("| %s: services, endpoints | one more, until it is in the kernel, s | ratio | its CPU, s | ratio | idle, %% of a core | "+
-		"from the row before, s |\n|---|---|---|---|---|---|---|\n", b.dataPath)
+		"from the row before, s | repair, s |\n|---|---|---|---|---|---|---|---|\n", b.dataPath)
 	var firstTook, firstCPU float64
 	for _, n := range counts {
 		say("%d services", n)
@@ -142,8 +143,12 @@ func (b *bench) endpointRows(ctx context.Context, d *dataplane.Dataplane, cluste
 		if firstTook == 0 {
 			firstTook, firstCPU = took, cpu
 		}
-		fmt.Printf("| %d, %d | %.3f | %.1f | %.3f | %.1f | %.1f | %.1f |\n", n, n*madeUpReplicas,
-			took, took/firstTook, cpu, cpu/firstCPU, 100*idle/b.idleTime().Seconds(), filled)
+		repair, err := b.repair(mended)
+		if err != nil {
+			return err
+		}
+		fmt.Printf("| %d, %d | %.3f | %.1f | %.3f | %.1f | %.1f | %.1f | %.1f |\n", n, n*madeUpReplicas,
+			took, took/firstTook, cpu, cpu/firstCPU, 100*idle/b.idleTime().Seconds(), filled, repair)
 	}
 	fmt.Println()
 	return nil

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"runtime"
+	"path/filepath"
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/spec"
 )
 
 const (
@@ -66,25 +66,9 @@ func (w way) latency() (figures []float64, err error) {
 
 // do calls fn in the namespace.
 func (p place) do(fn func() error) error {
-	ns, err := os.Open(p.path())
+	name, err := filepath.Rel(spec.NetnsDir, p.path())
 	if err != nil {
 		return err
 	}
-	defer ns.Close()
-	runtime.LockOSThread()
-	home, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		return err
-	}
-	defer home.Close()
-	if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-		return fmt.Errorf("enter %s: %w", p, err)
-	}
-	err = fn()
-	// 'lab down' ends a process whose first thread is in one of the lab's namespaces.
-	if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
-		return fmt.Errorf("leave %s: %w", p, back)
-	}
-	runtime.UnlockOSThread()
-	return err
+	return nl.Do(name, fn)
 }
