@@ -115,8 +115,10 @@ func TestUpgrade(t *testing.T) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app --constraint node.role==manager -p 8080:80")
 	// An old agent that ends may take a question with it out of the socket (TestHandover
-	// of package dns has that of today's): it is asked again in time.
-	s.ok("node1", "shoal run -d --name client --node node1 --network app --dns-option timeout:1 -- %s/load -for 10m -rate 50 -timeout 5s http://web/", bin)
+	// of package dns has that of today's): it is asked again in time. Questions wait while the
+	// agent restarts, so the resolver tries for as long as a request may take.
+	s.ok("node1", "shoal run -d --name client --node node1 --network app --dns-option timeout:1 --dns-option attempts:5 "+
+		"-- %s/load -for 10m -rate 50 -timeout 5s http://web/", bin)
 	stop, asked := make(chan struct{}), make(chan load, 1)
 	go func() {
 		all := load{Errors: map[string]int{}}
