@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 )
@@ -25,8 +26,11 @@ func (p place) plain(args ...string) *exec.Cmd {
 }
 
 // command runs a program with real-time priority, so that other work on the machine disturbs it
-// little.
+// little. With a single core it doesn't, because the program would starve kernel threads such as WireGuard's.
 func (p place) command(args ...string) *exec.Cmd {
+	if runtime.NumCPU() == 1 {
+		return p.plain(args...)
+	}
 	return p.plain(append([]string{"chrt", "-r", "5"}, args...)...)
 }
 
