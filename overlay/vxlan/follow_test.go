@@ -52,10 +52,17 @@ func TestFollowsNotices(t *testing.T) {
 		}
 		return slices.Sorted(slices.Values(out))
 	}
+	rounds := [][]string{{"ip link set vx alias nobody", "ip link set vx down name renamed0"}}
 	for round := range 3 * len(followed) {
-		var done []string
+		var changes []string
 		for i := range 1 + round/len(followed) {
-			mu := string(followed[(round+i*rng.IntN(len(followed)))%len(followed)])
+			changes = append(changes, string(followed[(round+i*rng.IntN(len(followed)))%len(followed)]))
+		}
+		rounds = append(rounds, changes)
+	}
+	for _, changes := range rounds {
+		var done []string
+		for _, mu := range changes {
 			to := far[strings.Contains(mu, "FAR6")]
 			line := strings.NewReplacer("FAR6", to.Dst.String(), "FAR", to.Dst.String()).Replace(fill(rng, want, to.Netns, mu))
 			if _, err := try(append([]string{"ip", "netns", "exec", to.Netns}, strings.Fields(line)...)...); err == nil {
@@ -72,7 +79,16 @@ func TestFollowsNotices(t *testing.T) {
 				t.Fatalf("after %q there is to do:\n%s\nwant:\n%s", done, strings.Join(got, "\n"), strings.Join(all, "\n"))
 			}
 		}
-		if told := heal(t, d, want); told != "" {
+		told := heal(t, d, want)
+		// A device that has lost both its name and its mark may be another program's. The user is told to remove it.
+		remove := "ip -n " + far[false].Netns + " link del renamed0"
+		if strings.Contains(told, remove) && strings.Contains(strings.Join(done, " "), "alias nobody") {
+			if _, err := try(strings.Fields(remove)...); err != nil {
+				t.Fatal(err)
+			}
+			told = heal(t, d, want)
+		}
+		if told != "" {
 			t.Fatalf("after %q: %s", done, told)
 		}
 	}

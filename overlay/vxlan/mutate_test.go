@@ -3,6 +3,7 @@ package vxlan
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -211,7 +212,7 @@ func fill(rng *rand.Rand, want overlay.State, ns, line string) string {
 			pick["FDB"] = append(pick["FDB"], o.MAC+" dev vx dst "+o.Dst.String()+" self")
 		}
 	}
-	for k := range pick {
+	for _, k := range slices.Sorted(maps.Keys(pick)) { // the same seed picks the same
 		if k == "DEV" && strings.Contains(line, "ADDR") {
 			continue
 		}
