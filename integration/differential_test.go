@@ -63,11 +63,11 @@ func (s site) likeDockerd(p differential.Pair, name string, calls []differential
 			return len(again) > 0
 		})
 	}
-	text := differential.Text(calls)
+	text := ""
 	for _, d := range found[:min(len(found), 12)] {
 		text += "\n" + d.String()
 	}
-	s.Errorf("%s differs; SHOAL_SEQUENCE repeats these calls:\n%s", name, text)
+	s.Errorf("%s differs:%s\nSHOAL_SEQUENCE repeats these calls:\n%s", name, text, differential.Text(calls))
 }
 
 // generated compares the sequences of some seeds: the first half outside of a cluster, the rest on a manager.

@@ -51,9 +51,9 @@ func TestShrink(t *testing.T) {
 }
 
 func TestCompare(t *testing.T) {
-	got := compare(2, facts{"stop.status": "500", "start.status": "204", "container.c1.Config.User": "web"},
+	got := compare(2, facts{"stop.status": "500", "start.status": "204", "container.ctr1.Config.User": "web"},
 		facts{"stop.status": "409", "start.status": "400"})
-	want := []Difference{{2, "container.c1.Config.User", "web", ""}, {2, "start.status", "204", "400"}}
+	want := []Difference{{2, "container.ctr1.Config.User", "web", ""}, {2, "start.status", "204", "400"}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v", got)
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// facts are the values that a server has given, by a path like "container.c1.State.Status". Empty values are left
+// facts are the values that a server has given, by a path like "container.ctr1.State.Status". Empty values are left
 // out, because versions of Docker differ in which they send.
 type facts map[string]string
 

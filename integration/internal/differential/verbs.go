@@ -5,11 +5,11 @@ import "slices"
 // Image is the image of all containers. It has busybox as /bin/busybox and /bin/sh.
 const Image = "same:1"
 
-// The names of a sequence's objects.
+// The names of a sequence's objects. None is a hexadecimal number, which dockerd would take for the start of an ID.
 var (
-	containers = []string{"c1", "c2", "c3"}
-	networks   = []string{"n1", "n2"}
-	volumes    = []string{"v1", "v2"}
+	containers = []string{"ctr1", "ctr2", "ctr3"}
+	networks   = []string{"net1", "net2"}
+	volumes    = []string{"vol1", "vol2"}
 	tags       = []string{"other:1", "same:2"}
 )
 
@@ -47,7 +47,7 @@ var verbs = []verb{
 	{name: "create", weight: 8, objects: container, options: createOptions, most: 7, special: (*run).create,
 		request: `POST /containers/create?name=$1 {"Image":"` + Image + `",` +
 			`"Cmd":["sh","-c",` + lasting + `],"HostConfig":{}}`},
-	{name: "recreate", weight: 3, objects: [][]string{containers, {"c3", "c2"}}, special: (*run).recreate,
+	{name: "recreate", weight: 3, objects: [][]string{containers, {"ctr3", "ctr2"}}, special: (*run).recreate,
 		request: "POST /containers/create?name=$2"},
 	{name: "start", weight: 12, objects: container, request: "POST /containers/$1/start", special: (*run).start},
 	{name: "stop", weight: 4, objects: container, request: "POST /containers/$1/stop?t=20"},
@@ -100,7 +100,7 @@ var verbs = []verb{
 	{name: "volume-list", weight: 2, request: "GET /volumes", most: 2, special: (*run).list,
 		options: map[string]string{
 			"dangling=true": filter("dangling", "true"), "dangling=false": filter("dangling", "false"),
-			"label": filter("label", "tier"), "name": filter("name", "v1"), "driver": filter("driver", "local"),
+			"label": filter("label", "tier"), "name": filter("name", "vol1"), "driver": filter("driver", "local"),
 			"unknown": filter("colour", "red"),
 		}},
 	{name: "volume-prune", weight: 1, request: "POST /volumes/prune", most: 1, special: (*run).prune,
@@ -137,12 +137,12 @@ var createOptions = map[string]string{
 	"expose":          `{"ExposedPorts":{"81/udp":{}}}`,
 	"anonymous":       `{"Volumes":{"/own":{}}}`,
 	"network=none":    host(`"NetworkMode":"none"`),
-	"network=n1":      host(`"NetworkMode":"n1"`),
+	"network=net1":    host(`"NetworkMode":"net1"`),
 	"network=port":    published(`"HostPort":"18080"`),
 	"network=local":   published(`"HostIp":"127.0.0.1","HostPort":"18081"`),
-	"volume=bind":     host(`"Binds":["v1:/data"]`),
-	"volume=readonly": host(`"Binds":["v1:/data:ro"]`),
-	"volume=mount":    host(`"Mounts":[{"Type":"volume","Source":"v2","Target":"/data"}]`),
+	"volume=bind":     host(`"Binds":["vol1:/data"]`),
+	"volume=readonly": host(`"Binds":["vol1:/data:ro"]`),
+	"volume=mount":    host(`"Mounts":[{"Type":"volume","Source":"vol2","Target":"/data"}]`),
 	"tmpfs":           host(`"Tmpfs":{"/scratch":"size=1m"}`),
 	"memory":          host(`"Memory":67108864,"MemoryReservation":33554432`),
 	"cpu":             host(`"CpuShares":512,"CpusetCpus":"0"`),
@@ -165,9 +165,9 @@ var listOptions = map[string]string{
 	"exited=0": filter("exited", "0"), "exited=3": filter("exited", "3"), "exited=137": filter("exited", "137"),
 	"label=key": filter("label", "tier"), "label=value": filter("label", "tier=a"),
 	"label=empty": filter("label", "empty="),
-	"name=part":   filter("name", "1"), "name=whole": filter("name", "^c2$"), "network": filter("network", "n1"),
-	"volume=name": filter("volume", "v1"), "volume=path": filter("volume", "/data"),
-	"order=before": filter("before", "c2"), "order=since": filter("since", "c1"),
+	"name=part":   filter("name", "1"), "name=whole": filter("name", "^ctr2$"), "network": filter("network", "net1"),
+	"volume=name": filter("volume", "vol1"), "volume=path": filter("volume", "/data"),
+	"order=before": filter("before", "ctr2"), "order=since": filter("since", "ctr1"),
 	"ancestor": filter("ancestor", Image), "health": filter("health", "none"), "task": filter("is-task", "false"),
 	"unknown": filter("colour", "red"),
 }
