@@ -34,9 +34,9 @@ const (
 	slowest  = 15
 )
 
-// repeated is how many lines of a long failure are printed again at its end. They have the cause, and
-// CI keeps only the end.
-const repeated = 6
+// repeated is how many of a failure's first lines the summary repeats. They have the cause, and CI keeps only the end
+// of the output.
+const repeated = 25
 
 const module = "github.com/shoalnet/shoal/"
 
@@ -145,9 +145,7 @@ func read(in io.Reader, label string, must rules) run {
 				c.Failed++
 				failedIn[e.Package] = true
 				fmt.Printf("\n=== FAILED %s %s\n%s\n", e.Package, e.Test, strings.Join(out[key], ""))
-				if len(out[key]) > 10*repeated {
-					fmt.Printf("Its output began:\n%s\n", strings.Join(out[key][:repeated], ""))
-				}
+				c.Failures = append(c.Failures, test+"\n"+strings.Join(out[key][:min(len(out[key]), repeated)], ""))
 			case "skip":
 				said := strings.Join(out[key], "")
 				allowed := findAllowed(label, test, said)

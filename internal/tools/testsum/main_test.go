@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -111,5 +112,17 @@ func TestEveryTestRunsSomewhere(t *testing.T) {
 	add("long", oneTest("integration", "TestB", "pass", ""))
 	if ok, out := summary(true); !ok {
 		t.Errorf("all ran: %s", out)
+	}
+}
+
+func TestSummaryRepeatsFailures(t *testing.T) {
+	results, err := json.Marshal(read(oneTest("p", "TestA", "fail", "the cause"), "unit", rules{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	ok, err := summarize(&out, bytes.NewReader(results), false)
+	if ok || err != nil || !strings.Contains(out.String(), "FAILED in unit: p TestA\nthe cause") {
+		t.Errorf("%t, %v: %s", ok, err, &out)
 	}
 }

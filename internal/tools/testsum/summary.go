@@ -16,6 +16,7 @@ type run struct {
 	Passed, Failed, Skipped int
 	// Ran has the tests that passed or failed. Deferred has the skipped tests that another suite must run.
 	Ran, Deferred []string
+	Failures      []string // each failed test's name and first lines
 }
 
 // appendRun adds a run to the file with a single write, so that runs can end at the same time.
@@ -27,12 +28,13 @@ func appendRun(file string, r run) error {
 	return errors.Join(json.NewEncoder(f).Encode(r), f.Close())
 }
 
-// summarize prints the counts of each label and their sum, and reports whether all is well. With complete, a test
-// that one run has skipped must have run in another.
+// summarize prints the failures, the counts of each label and their sum, and reports whether all is well. With
+// complete, a test that one run has skipped must have run in another.
 func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 	var labels []string
 	sums, ran, deferred := map[string]*run{}, map[string]bool{}, map[string]bool{}
 	var all run
+	var text []byte
 	for dec := json.NewDecoder(in); dec.More(); {
 		var r run
 		if err := dec.Decode(&r); err != nil {
@@ -44,6 +46,9 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 		for _, s := range []*run{sums[r.Label], &all} {
 			s.Passed, s.Failed, s.Skipped = s.Passed+r.Passed, s.Failed+r.Failed, s.Skipped+r.Skipped
 		}
+		for _, failure := range r.Failures {
+			text = fmt.Appendf(text, "\n=== FAILED in %s: %s", r.Label, failure)
+		}
 		for _, test := range r.Ran {
 			ran[test] = true
 		}
@@ -51,7 +56,6 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 			deferred[test] = true
 		}
 	}
-	var text []byte
 	for _, test := range slices.Sorted(maps.Keys(deferred)) {
 		if complete && !ran[test] {
 			all.Failed++
