@@ -21,8 +21,9 @@ func (w *walk) fastPath(r *route) {
 	what := "once both sides have answered, the connection's packets bypass these rules"
 	if p.Proto() == unix.IPPROTO_UDP {
 		what = "after these rules have accepted the flow, its datagrams may bypass them"
-		// Those from other nodes need the host bypass.
-		takes = takes && (p.IIF != reserved.DevVXLAN || fastProgram(p.IIFIndex, netlink.HANDLE_MIN_EGRESS) != "")
+		if p.IIF == reserved.DevVXLAN { // those from other nodes need the host bypass, and a node without IPVS
+			takes = takes && w.node.Backends == nil && fastProgram(p.IIFIndex, netlink.HANDLE_MIN_EGRESS) != ""
+		}
 	}
 	if takes {
 		if name := fastProgram(p.IIFIndex, netlink.HANDLE_MIN_INGRESS); name != "" {
