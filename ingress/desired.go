@@ -17,7 +17,7 @@ import (
 // Desired returns what the View asks of this node's kernel. It is pure, total
 // (nonsense is left out, never a panic) and deterministic.
 func Desired(v *spec.View) State {
-	s := State{owners: map[any]objects.Owner{}, lent: map[any]bool{}}
+	s := State{lent: map[any]bool{}}
 	self, ok := v.Peer(v.Self)
 	if !ok || self.Number < 1 || self.Number > spec.MaxNodes {
 		return s // and nothing is to be removed
@@ -26,6 +26,8 @@ func Desired(v *spec.View) State {
 	b := &builder{v: v, self: self, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{},
 		taken: map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{},
 		services: v.AllServices().With(spec.Exposed), own: v.AllEndpoints().On(v.Self), routed: map[tableKey]bool{}}
+	const perPort = 4 // Port, Entry, Route and Private
+	s.Set, s.owners = objects.Sized[Object](perPort*len(b.services)), make(map[any]objects.Owner, len(b.services))
 	for _, n := range v.Networks {
 		if n.Internal || len(n.Subnets) == 0 {
 			continue // no way out
@@ -199,11 +201,13 @@ func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.Ad
 	if !p.Addr.IsLoopback() {
 		b.take("", v6, p.Protocol, p.Published)
 	}
-	b.Add(b.hostTable(v6))
-	if !v6 {
-		b.Add(Localnet{n.dev})
+	if b.Get(tableKey{n.ns, v6}) == nil { // the network's first port
+		b.Add(b.hostTable(v6))
+		if !v6 {
+			b.Add(Localnet{n.dev})
+		}
+		b.Add(b.table(n, v6))
 	}
-	b.Add(b.table(n, v6))
 	b.Add(Entry{Netns: n.ns, Protocol: p.Protocol, To: to})
 	return true
 }

@@ -129,7 +129,7 @@ func (d *Dataplane) Observe(ctx context.Context, want ingress.State) (ingress.St
 		if err := ctx.Err(); err != nil {
 			return ingress.State{}, err
 		}
-		err := d.reread(w.Netns, ingress.NetnsTable, *places[w.Netns], &have, func(have *ingress.State) error {
+		err := d.reread(w.Netns, *places[w.Netns], &have, func(have *ingress.State) error {
 			return d.do(w.Netns, func() error {
 				return errors.Join(observeNetns(false, w.Netns, want, have), observeNetns(true, w.Netns, want, have))
 			})
@@ -162,7 +162,7 @@ func (d *Dataplane) observeHost(want, here ingress.State, seen *observation) err
 			have.Add(ingress.Localnet{Dev: w.Dev})
 		}
 	}
-	err := d.reread("", d.table, here, seen, func(have *ingress.State) error {
+	err := d.reread("", here, seen, func(have *ingress.State) error {
 		return errors.Join(d.observeTable(false, here, have), d.observeTable(true, here, have))
 	})
 	if err != nil {
@@ -194,15 +194,6 @@ func (d *Dataplane) observeTable(f fam, want ingress.State, have *ingress.State)
 	if err := observeFloating(f, t, want, have); err != nil {
 		return err
 	}
-	private, err := f.elems(d.table, setPrivate)
-	if err != nil {
-		return err
-	}
-	for _, e := range private {
-		if a, ok := netip.AddrFromSlice(e.key); ok {
-			have.Add(ingress.Private{Addr: a})
-		}
-	}
 	kept, err := f.elems(d.table, setKept)
 	if err != nil {
 		return err
@@ -212,30 +203,7 @@ func (d *Dataplane) observeTable(f fam, want ingress.State, have *ingress.State)
 			have.Add(ingress.Kept{Addr: a, Published: port, Protocol: proto})
 		}
 	}
-	for _, sets := range [][2]string{{mapPorts, setNAT}, {mapAddrPorts, setAddrNAT}} {
-		ports, err := f.elems(d.table, sets[0])
-		if err != nil {
-			return err
-		}
-		nat, err := f.elems(d.table, sets[1])
-		if err != nil {
-			return err
-		}
-		for k, e := range nat {
-			if _, ok := ports[k]; !ok {
-				ports[k] = elem{key: e.key} // an element without its port
-			}
-		}
-		for k, e := range ports {
-			a, proto, published, ok := parseKey(e.key)
-			if !ok {
-				continue
-			}
-			_, natted := nat[k]
-			have.Add(ingress.Port{Addr: a, Published: published, Protocol: proto, To: parseTarget(e.val), NAT: natted})
-		}
-	}
-	return nil
+	return observePorts(f, t, "", have)
 }
 
 func observeNetns(f fam, ns string, want ingress.State, have *ingress.State) error {
@@ -278,14 +246,8 @@ func observeNetns(f fam, ns string, want ingress.State, have *ingress.State) err
 				}
 			}
 		}
-		published, err := f.elems(ingress.NetnsTable, setPublished)
-		if err != nil {
+		if err := observePorts(f, t, ns, have); err != nil {
 			return err
-		}
-		for _, e := range published {
-			if a, proto, port, ok := parseKey(e.key); ok && a.IsValid() {
-				have.Add(ingress.Entry{Netns: ns, Protocol: proto, To: netip.AddrPortFrom(a, port)})
-			}
 		}
 		if err := errors.Join(observeLocals(f, t, ns, want, have), observeEgress(f, t, ns, want, have)); err != nil {
 			return err

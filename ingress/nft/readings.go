@@ -13,7 +13,7 @@ import (
 
 // sortedWant is what is wanted, in the forms that each pass needs.
 type sortedWant struct {
-	places map[string]*ingress.State // by namespace
+	places map[string]*ingress.State // by namespace, without the objects that each port has
 	ports  []ingress.Port            // that no program of the host may have
 }
 
@@ -23,11 +23,16 @@ func sortWant(want ingress.State) sortedWant {
 		out.places[w.Netns] = &ingress.State{}
 	}
 	want.Each(func(o ingress.Object) {
-		if p := out.places[ingress.NetnsOf(o)]; p != nil {
-			p.Add(o)
-		}
-		if p, ok := o.(ingress.Port); ok && !want.Lent(p) {
-			out.ports = append(out.ports, p)
+		switch o := o.(type) {
+		case ingress.Private, ingress.Entry, ingress.Route:
+		case ingress.Port:
+			if !want.Lent(o) {
+				out.ports = append(out.ports, o)
+			}
+		default:
+			if p := out.places[ingress.NetnsOf(o)]; p != nil {
+				p.Add(o)
+			}
 		}
 	})
 	// Not all may be reserved: the same ones in each pass.
@@ -82,13 +87,18 @@ func (o *observation) join(want ingress.State, last observation) {
 }
 
 // reread calls read, or gives what it gave last while no notice came of the table, nor of
-// our routes in a network's namespace, and want is the same.
-func (d *Dataplane) reread(netns, table string, want ingress.State, seen *observation, read func(have *ingress.State) error) error {
-	stamp, ok := d.cfg.Notices.At(cmp.Or(netns, d.cfg.HostNetns), table)
+// our routes in a network's namespace, and want is the same. If only ports have changed, it looks those up.
+func (d *Dataplane) reread(netns string, want ingress.State, seen *observation, read func(have *ingress.State) error) error {
+	stamp, ok := d.cfg.Notices.At(cmp.Or(netns, d.cfg.HostNetns), d.tableOf(netns))
 	r, now := d.read[netns], time.Now()
-	if !ok || r == nil || now.After(r.due) || netns != "" && rerouted(stamp, r.stamp) || stamp.Table(r.stamp) || !r.want.Equal(want) {
-		delete(d.read, netns)
-		r = &reading{due: nl.NextSweep(now, want.Len())}
+	delete(d.read, netns)
+	var ports map[portElem]bool
+	valid := ok && r != nil && now.Before(r.due) && (netns == "" || !rerouted(stamp, r.stamp)) && r.want.Equal(want)
+	if valid {
+		ports, valid = d.changedPorts(netns, r, stamp)
+	}
+	if !valid {
+		r = &reading{due: nl.NextSweep(now, d.want.Len())}
 		if err := read(&r.have); err != nil {
 			return err
 		}
@@ -98,9 +108,14 @@ func (d *Dataplane) reread(netns, table string, want ingress.State, seen *observ
 				r.checked = append(r.checked, o)
 			}
 		})
-		if ok {
-			d.read[netns] = r
+	} else if len(ports) > 0 {
+		r = &reading{due: r.due, have: r.have, checked: r.checked} // a new one, so that join sees a change
+		if err := d.do(netns, func() error { return d.lookUpPorts(netns, ports, &r.have) }); err != nil {
+			return err
 		}
+	}
+	if ok {
+		d.read[netns] = r
 	}
 	r.stamp, r.want = stamp, want
 	seen.add(r)

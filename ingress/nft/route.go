@@ -56,13 +56,9 @@ func (f fam) missing(err error) bool {
 // observeRoutes reads the host's routes to VIPs. One is there if both it and
 // the one that it falls back to are.
 func observeRoutes(want ingress.State, have *ingress.State) error {
-	var rs []netlink.Route
-	for _, f := range families {
-		found, err := f.ours(unix.RT_TABLE_MAIN)
-		if err != nil {
-			return err
-		}
-		rs = append(rs, found...)
+	rs, err := nl.ListRoutes(nl.RouteFilter{Protocol: ingress.RouteProtocol}, func(*nl.RouteFields) bool { return true })
+	if err != nil {
+		return fmt.Errorf("list routes: %w", err)
 	}
 	if len(rs) == 0 {
 		return nil
@@ -73,19 +69,19 @@ func observeRoutes(want ingress.State, have *ingress.State) error {
 			devs[l.Attrs().Index] = w.Dev
 		}
 	}
-	found := map[netip.Addr]ingress.Route{}
-	fallback := map[netip.Addr]bool{}
+	found := make(map[netip.Addr]ingress.Route, len(rs)/2)
+	fallback := make(map[netip.Addr]bool, len(rs)/2)
 	for _, r := range rs {
-		if r.Dst == nil {
+		if r.Table != unix.RT_TABLE_MAIN {
 			continue
 		}
-		a := addrOf(r.Dst.IP)
+		a := r.Dst.Addr()
 		o := found[a]
 		o.Addr = a
 		if r.Type == unix.RTN_UNREACHABLE {
 			fallback[a] = true
 		} else {
-			o.Via, o.Dev = addrOf(r.Gw), devs[r.LinkIndex]
+			o.Via, o.Dev = r.Via, devs[r.Dev]
 		}
 		found[a] = o
 	}

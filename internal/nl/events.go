@@ -28,6 +28,7 @@ type Event struct {
 	// Table is set for nftables. So is Chain for a chain or its rule, Set for a set or its element, and Key for an element.
 	Table, Chain, Set string
 	Key               []byte
+	Family            uint8 // of the table
 }
 
 // journal has the last events of a namespace. A copy stays valid while more are added.

@@ -421,6 +421,7 @@ func (n *Notices) nftNotice(sp *space, typ, _ uint16, body []byte) {
 		return
 	}
 	e := nftEvent(typ&0xff, body[4:])
+	e.Family = body[0]
 	table := e.Table
 	t := sp.tables[table]
 	if t == nil {
