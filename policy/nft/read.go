@@ -51,6 +51,9 @@ func (d *Dataplane) observe(w policy.Network, now time.Time) (policy.Network, er
 	} else if p.size() > 0 {
 		err = nl.Do(w.Netns, func() error { return r.readParts(w, p) })
 	}
+	if r.have.Equal(w) {
+		r.have = w // shared maps need no comparison in later passes
+	}
 	if r.stamp, r.want = stamp, w.Lists; err == nil && noticed {
 		d.read[w.Netns] = r
 	}

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/policy"
@@ -57,5 +59,35 @@ func TestReadsByNotices(t *testing.T) {
 		_ = exec.Command("ip", "netns", "exec", w.netns(0), "nft", damage).Run() // these rules may lack the object
 		agree(damage, policy.Desired(v))
 		w.apply(0, v)
+	}
+}
+
+// TestReadingSharesWhatIsWanted: a table that is as wanted needs no comparison. Damage is still found, and doesn't
+// change what is wanted.
+func TestReadingSharesWhatIsWanted(t *testing.T) {
+	needKernel(t)
+	w, m := newWorld(t, services[0], services[1], services[2]), random(rand.New(rand.NewPCG(1, 0)))
+	notices, err := nl.Listen("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer notices.Close()
+	w.data[0], m.net.Policy = New(Config{Notices: notices}), "deny"
+	v := w.view(0, m.net, m.services)
+	want := policy.Desired(v).Networks[0]
+	for _, damage := range []string{"flush set inet %s tasks", "insert rule inet %s from-gone accept"} {
+		w.apply(0, v)
+		have, err := w.data[0].observe(want, time.Now())
+		if err != nil || reflect.ValueOf(have.Entries).Pointer() != reflect.ValueOf(want.Entries).Pointer() {
+			t.Fatalf("the entries aren't shared (error: %v)", err)
+		}
+		damage = fmt.Sprintf(damage, policy.Table)
+		if err := exec.CommandContext(t.Context(), "ip", "netns", "exec", w.netns(0), "nft", damage).Run(); err != nil {
+			t.Fatalf("nft %s: %v", damage, err)
+		}
+		have, err = w.data[0].observe(want, time.Now())
+		if err != nil || have.Equal(want) || !want.Equal(policy.Desired(v).Networks[0]) {
+			t.Fatalf("after %s (error: %v) it finds:\n%+v\nand wants:\n%+v", damage, err, have, want)
+		}
 	}
 }
