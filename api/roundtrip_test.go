@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/filled"
+	"github.com/shoalnet/shoal/internal/testkit/filled"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/filled"
+	"github.com/shoalnet/shoal/internal/testkit/filled"
 )
 
 // TestAssignmentIsWhole: nothing of an assignment is forgotten on its way to a node.

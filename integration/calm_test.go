@@ -14,8 +14,8 @@ import (
 	"time"
 
 	driver "github.com/shoalnet/shoal/docker/engine"
-	"github.com/shoalnet/shoal/internal/calm"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/testkit/calm"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/chaos"
+	"github.com/shoalnet/shoal/internal/testkit/chaos"
 )
 
 // TestChaos gives a lab random commands and faults for a while, and holds it against

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/chaos"
+	"github.com/shoalnet/shoal/internal/testkit/chaos"
 )
 
 // TestShortChaos: the leader is paused, cut off and loses its power, while clients at all nodes give

@@ -22,7 +22,7 @@ import (
 	shimapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"github.com/containerd/ttrpc"
 
-	"github.com/shoalnet/shoal/internal/imagefile"
+	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/chaos"
+	"github.com/shoalnet/shoal/internal/testkit/chaos"
 	"github.com/shoalnet/shoal/lab"
 )
 

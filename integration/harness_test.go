@@ -26,8 +26,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/leftover"
 	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/moby/profiles/seccomp"
 
-	"github.com/shoalnet/shoal/internal/imagefile"
+	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -30,8 +30,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/imagefile"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/versionstest"
+	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/versionstest"
+	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/filled"
+	"github.com/shoalnet/shoal/internal/testkit/filled"
 )
 
 // TestSame: a pass is spared only where nothing differs that one would be for.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/versionstest"
+	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 	"github.com/shoalnet/shoal/spec"
 )
 

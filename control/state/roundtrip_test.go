@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/filled"
+	"github.com/shoalnet/shoal/internal/testkit/filled"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -22,8 +22,8 @@ import (
 
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
-	"github.com/shoalnet/shoal/internal/fleet"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/testkit/fleet"
 	"github.com/shoalnet/shoal/runtime"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/slowtest"
+	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip/ipvs"

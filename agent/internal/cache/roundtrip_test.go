@@ -6,7 +6,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/internal/filled"
+	"github.com/shoalnet/shoal/internal/testkit/filled"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/imagefile"
 	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/imagefile"
+	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 )
 
 // writerProgram changes a page of a large file, and notes the time, about 50 times a second.

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/chaos"
+	"github.com/shoalnet/shoal/internal/testkit/chaos"
 )
 
 func main() {

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/fleet"
+	"github.com/shoalnet/shoal/internal/testkit/fleet"
 )
 
 // order tells a crew, a process with some agents, what to do. The answer always has the state of

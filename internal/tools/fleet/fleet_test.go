@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/slowtest"
+	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 )
 
 func TestMain(m *testing.M) {

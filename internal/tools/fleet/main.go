@@ -1,5 +1,5 @@
 // Fleet runs a cluster of up to some thousand agents on this machine, and measures it. The
-// agents are real, their kernels and programs are not; see internal/fleet. Each of three managers
+// agents are real, their kernels and programs are not; see internal/testkit/fleet. Each of three managers
 // and one of the workers has a process of its own, and the others share some.
 //
 //	go run ./internal/tools/fleet -nodes 1000 -services 10000

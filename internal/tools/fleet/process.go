@@ -14,7 +14,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/shoalnet/shoal/internal/fleet"
+	"github.com/shoalnet/shoal/internal/testkit/fleet"
 )
 
 // process is a crew, as the measuring process sees it.

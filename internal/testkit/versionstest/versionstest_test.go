@@ -9,7 +9,7 @@ import (
 
 // TestLevels: docs/upgrade.md has the same commits.
 func TestLevels(t *testing.T) {
-	b, err := os.ReadFile("../../docs/upgrade.md")
+	b, err := os.ReadFile("../../../docs/upgrade.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 func read(t *testing.T, path string) string {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join("../..", path))
+	b, err := os.ReadFile(filepath.Join("../../..", path))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func read(t *testing.T, path string) string {
 
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "docs/README.md")
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../../docs/*.md")
 	if err != nil || len(pages) < 20 {
 		t.Fatalf("found %d pages, want all of docs/: %v", len(pages), err)
 	}

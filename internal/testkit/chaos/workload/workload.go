@@ -16,8 +16,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/chaos/history"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/testkit/chaos/history"
 )
 
 // Node is an agent that clients talk to.

@@ -36,8 +36,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/chaos/workload"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/testkit/chaos/workload"
 	"github.com/shoalnet/shoal/lab"
 )
 

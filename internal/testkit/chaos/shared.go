@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/chaos/history"
-	"github.com/shoalnet/shoal/internal/chaos/workload"
+	"github.com/shoalnet/shoal/internal/testkit/chaos/history"
+	"github.com/shoalnet/shoal/internal/testkit/chaos/workload"
 )
 
 // sharedPrefix starts the names of the workload's objects, which the other checks leave out.

@@ -8,7 +8,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/chaos/history"
+	"github.com/shoalnet/shoal/internal/testkit/chaos/history"
 	"github.com/shoalnet/shoal/spec"
 )
 

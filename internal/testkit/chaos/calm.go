@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/calm"
 	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/testkit/calm"
 )
 
 // checkCalm wants that no agent spins while the faults last.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/chaos/workload"
+	"github.com/shoalnet/shoal/internal/testkit/chaos/workload"
 )
 
 // leaderKinds are the faults that can be aimed at the leader.
