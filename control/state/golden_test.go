@@ -28,15 +28,10 @@ func TestReleasedAndNewest(t *testing.T) {
 func TestLastLevelAndNewest(t *testing.T) { oldAndNew(t, Level-1) }
 
 func oldAndNew(t *testing.T, level int) {
-	replay := versionstest.Build(t, "../..", versionstest.Levels[level], "replay", "testdata/replay.go")
 	c := &cluster{tb: t, s: New(), now: 1_000_000, nodes: map[string]*simNode{}, strict: true, level: level}
 	everyKind(c)
 
-	var in struct {
-		Log       [][]byte
-		Snapshots map[int][]byte
-	}
-	in.Log, in.Snapshots = c.log, map[int][]byte{}
+	snapshots := map[int][]byte{}
 	var states [][]byte
 	var refused []bool
 	s := New()
@@ -47,27 +42,9 @@ func oldAndNew(t *testing.T, level int) {
 			t.Fatal(err)
 		}
 		states, refused = append(states, snap), append(refused, r.Err != nil)
-		in.Snapshots[i+1] = snap
+		snapshots[i+1] = snap
 	}
-	stdin, err := json.Marshal(in)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var errs bytes.Buffer
-	cmd := exec.Command(replay)
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(stdin), &errs
-	b, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("the build of level %d: %v\n%s", level, err, errs.Bytes())
-	}
-	var out struct {
-		Log, States [][]byte
-		Refused     []string
-		Ends        map[int][]byte
-	}
-	if err := json.Unmarshal(b, &out); err != nil {
-		t.Fatal(err)
-	}
+	out := replayAt(t, level, c.log, snapshots)
 	// same compares states by what this build reads and writes of them.
 	same := func(what string, n int, got, want []byte) {
 		t.Helper()
@@ -100,6 +77,34 @@ func oldAndNew(t *testing.T, level int) {
 		same("oldest, then newest from entry", i+1, got, end)
 	}
 	t.Logf("%d entries", len(c.log))
+}
+
+// replayed is the output of testdata/replay.go.
+type replayed struct {
+	Log, States [][]byte
+	Refused     []string
+	Ends        map[int][]byte
+}
+
+// replayAt applies a log with the build of a level: from the start, and from each of the snapshots.
+func replayAt(t *testing.T, level int, log [][]byte, snapshots map[int][]byte) (out replayed) {
+	t.Helper()
+	replay := versionstest.Build(t, "../..", versionstest.Levels[level], "replay", "testdata/replay.go")
+	stdin, err := json.Marshal(map[string]any{"Log": log, "Snapshots": snapshots})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var errs bytes.Buffer
+	cmd := exec.Command(replay)
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(stdin), &errs
+	b, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("the build of level %d: %v\n%s", level, err, errs.Bytes())
+	}
+	if err := json.Unmarshal(b, &out); err != nil {
+		t.Fatal(err)
+	}
+	return out
 }
 
 func applyLog(t *testing.T, s *State, i int, b []byte) Result {

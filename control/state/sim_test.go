@@ -148,7 +148,12 @@ type simNode struct {
 func newCluster(t tb, pools ...string) *cluster { return newClusterOf(t, 24, pools...) }
 
 func newClusterOf(t tb, bits int, pools ...string) *cluster {
-	c := &cluster{tb: t, s: New(), now: firstClock, nodes: map[string]*simNode{}, strict: true, level: Level}
+	return newClusterAt(t, Level, bits, pools...)
+}
+
+// newClusterAt returns a cluster whose commands are those of a feature level.
+func newClusterAt(t tb, level, bits int, pools ...string) *cluster {
+	c := &cluster{tb: t, s: New(), now: firstClock, nodes: map[string]*simNode{}, strict: true, level: level}
 	var ps []netip.Prefix
 	for _, p := range pools {
 		ps = append(ps, netip.MustParsePrefix(p))

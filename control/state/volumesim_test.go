@@ -28,9 +28,10 @@ func newDisks(t tb, nodes int) *disks {
 }
 
 // oldDisks returns a cluster whose managers don't keep track of volumes yet.
-func oldDisks(t tb, nodes int) *disks {
-	c := newCluster(t)
-	_, c.strict = t.(*testing.T)
+func oldDisks(t tb, nodes int) *disks { return oldDisksOf(newCluster(t), nodes) }
+
+func oldDisksOf(c *cluster, nodes int) *disks {
+	_, c.strict = c.tb.(*testing.T)
 	c.joinAll(nodes)
 	c.containersOn()
 	c.must(Command{RaiseLevel: &RaiseLevel{Level: levelVolumes - 1}})
