@@ -12,9 +12,21 @@ import (
 
 // certificates are what the managers have got for the hosts of routes. They are stored like secrets.
 type certificates struct {
+	env       certificatesEnv
 	hosts     map[string]*HostCertificate // which are replaced, never changed
 	authority *spec.Certificate           // the cluster's CA for routes; nil: none was needed yet
 	files     map[string][]byte           // the ACME accounts, by certmagic's keys
+}
+
+// certificatesEnv is all that the certificates use of the rest of the state.
+type certificatesEnv interface {
+	partEnv
+	Host(name string) Host
+	hostChanged(name string)
+}
+
+func newCertificates(env certificatesEnv) certificates {
+	return certificates{env: env, hosts: map[string]*HostCertificate{}, files: map[string][]byte{}}
 }
 
 type certificatesSnapshot struct {
@@ -105,21 +117,21 @@ func (s *State) RouteAuthority() *spec.Certificate { return s.certificates.autho
 // ACMEFiles returns certmagic's storage, whose values must not be changed.
 func (s *State) ACMEFiles() map[string][]byte { return maps.Clone(s.certificates.files) }
 
-func (s *State) changeCertificates(c *ChangeCertificates) Result {
-	s.certificates.authority = cmp.Or(s.certificates.authority, c.Authority)
+func (cs *certificates) change(c *ChangeCertificates) Result {
+	cs.authority = cmp.Or(cs.authority, c.Authority)
 	if f := c.File; f != nil {
-		if s.certificates.files[f.Key] = f.Value; len(f.Value) == 0 {
-			delete(s.certificates.files, f.Key)
+		if cs.files[f.Key] = f.Value; len(f.Value) == 0 {
+			delete(cs.files, f.Key)
 		}
 	}
 	for _, change := range c.Changes {
-		s.changeCertificate(change)
+		cs.changeHost(change)
 	}
 	return Result{}
 }
 
-func (s *State) changeCertificate(c CertificateChange) {
-	h := s.Host(c.Host)
+func (cs *certificates) changeHost(c CertificateChange) {
+	h := cs.env.Host(c.Host)
 	switch {
 	case c.Issued != nil:
 		action := "issue"
@@ -127,10 +139,10 @@ func (s *State) changeCertificate(c CertificateChange) {
 			action = "renew"
 		}
 		h.Issued, h.Failure, h.Renew = c.Issued, nil, false
-		s.event("certificate", action, c.Host, c.Host, "issuer", c.Issued.Issuer, "expires", instant(c.Issued.Expires))
+		cs.env.event("certificate", action, c.Host, c.Host, "issuer", c.Issued.Issuer, "expires", instant(c.Issued.Expires))
 	case c.Failure != nil:
 		h.Failure = c.Failure
-		s.event("certificate", "fail", c.Host, c.Host, "issuer", c.Failure.Issuer, "message", c.Failure.Message,
+		cs.env.event("certificate", "fail", c.Host, c.Host, "issuer", c.Failure.Issuer, "message", c.Failure.Message,
 			"attempts", strconv.Itoa(c.Failure.Count), "retry", instant(c.Failure.Retry))
 	case c.Renew:
 		h.Renew, h.Failure = true, h.Failure.binding()
@@ -138,14 +150,14 @@ func (s *State) changeCertificate(c CertificateChange) {
 		return
 	case c.Remove:
 		if h.Issued != nil {
-			s.event("certificate", "remove", c.Host, c.Host)
+			cs.env.event("certificate", "remove", c.Host, c.Host)
 		}
 		h.HostCertificate = HostCertificate{Host: c.Host}
 	default:
 		h.Unused = c.Unused
 	}
-	s.putCertificate(h.HostCertificate)
-	s.hostChanged(c.Host)
+	cs.put(h.HostCertificate)
+	cs.env.hostChanged(c.Host)
 }
 
 // binding returns a failure if the CA has asked to wait. Users may end the wait after any other failure.
@@ -157,41 +169,40 @@ func (f *Failed) binding() *Failed {
 }
 
 // resume has a host's certificate ordered without delay, because a user has changed its routes or its issuer.
-func (s *State) resume(h Host) {
+func (cs *certificates) resume(h Host) {
 	if h.Managed() {
 		h.Unused, h.Failure = 0, h.Failure.binding()
-		s.putCertificate(h.HostCertificate)
+		cs.put(h.HostCertificate)
 	}
 }
 
-func (s *State) putCertificate(c HostCertificate) {
-	if s.certificates.hosts[c.Host] = &c; c.Issued == nil && c.Failure == nil {
-		delete(s.certificates.hosts, c.Host)
+func (cs *certificates) put(c HostCertificate) {
+	if cs.hosts[c.Host] = &c; c.Issued == nil && c.Failure == nil {
+		delete(cs.hosts, c.Host)
 	}
 }
 
 func instant(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
-func (c certificates) snapshot() certificatesSnapshot {
-	out := certificatesSnapshot{Authority: c.authority}
-	for _, name := range slices.Sorted(maps.Keys(c.hosts)) {
-		out.Hosts = append(out.Hosts, c.hosts[name])
+func (cs *certificates) snapshot() certificatesSnapshot {
+	out := certificatesSnapshot{Authority: cs.authority}
+	for _, name := range slices.Sorted(maps.Keys(cs.hosts)) {
+		out.Hosts = append(out.Hosts, cs.hosts[name])
 	}
-	for _, key := range slices.Sorted(maps.Keys(c.files)) {
-		out.Files = append(out.Files, ACMEFile{key, c.files[key]})
+	for _, key := range slices.Sorted(maps.Keys(cs.files)) {
+		out.Files = append(out.Files, ACMEFile{key, cs.files[key]})
 	}
 	return out
 }
 
-func (in certificatesSnapshot) restore() certificates {
-	out := certificates{hosts: map[string]*HostCertificate{}, authority: in.Authority, files: map[string][]byte{}}
+func (cs *certificates) restore(in certificatesSnapshot) {
+	cs.authority = in.Authority
 	for _, c := range in.Hosts {
 		if c != nil {
-			out.hosts[c.Host] = c
+			cs.hosts[c.Host] = c
 		}
 	}
 	for _, f := range in.Files {
-		out.files[f.Key] = f.Value
+		cs.files[f.Key] = f.Value
 	}
-	return out
 }

@@ -144,5 +144,5 @@ func (s *State) leaves(t *task) bool {
 		return false
 	}
 	n := s.nodes[t.Node]
-	return n == nil || s.evicted(t) || !keeps(n) && !s.anchored(s.services[t.Service], t.Slot, n)
+	return n == nil || s.volumes.evicted(t) || !keeps(n) && !s.volumes.anchored(s.services[t.Service], t.Slot, n)
 }

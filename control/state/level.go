@@ -59,7 +59,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	s.event("cluster", "level", s.cluster.ID, s.cluster.ID, "level", strconv.Itoa(c.Level), "was", strconv.Itoa(s.level))
 	was := s.level
 	s.level, s.changed = c.Level, s.index
-	if was < levelVolumes && s.tracksVolumes() {
+	if was < levelVolumes && s.volumes.tracked() {
 		s.adoptVolumes()
 	}
 	return Result{}

@@ -330,7 +330,7 @@ func (s *State) removeNode(c *RemoveNode) Result {
 	}
 	delete(s.nodes, n.ID)
 	s.unorderNode(n)
-	s.orphanVolumes(n)
+	s.volumes.orphan(n)
 	s.depart(departed{id: n.ID})
 	delete(s.numbers, n.Number)
 	s.unnameNode(n.Name, n.ID)

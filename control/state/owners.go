@@ -52,16 +52,3 @@ func (s *State) EachSingleTask() iter.Seq[*spec.Task] {
 		}
 	}
 }
-
-// VolumeStacks yields the name of each copy of a volume that is labeled with a stack, and that stack.
-func (s *State) VolumeStacks() iter.Seq2[string, string] {
-	return func(yield func(string, string) bool) {
-		for name, v := range s.volumes.byName {
-			for _, c := range v.copies {
-				if c.Stack != "" && !yield(name, c.Stack) {
-					return
-				}
-			}
-		}
-	}
-}

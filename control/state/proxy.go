@@ -46,7 +46,7 @@ func (s *State) updateProxy(c *UpdateProxy) Result {
 	if otherIssuer {
 		hosts, _ := s.HostsSince(0)
 		for _, name := range hosts {
-			s.resume(s.Host(name))
+			s.certificates.resume(s.Host(name))
 			s.hostChanged(name)
 		}
 	}

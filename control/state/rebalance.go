@@ -32,7 +32,7 @@ func (s *State) rebalance(v *service) error {
 		choose = p.moves
 	}
 	moved := choose(sv, at)
-	if len(moved) > 0 && s.tracksVolumes() && v.hasSlotVolumes() {
+	if len(moved) > 0 && s.volumes.tracked() && v.hasSlotVolumes() {
 		return failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
 			"move one with 'shoal volume move VOLUME NODE'", v.Spec.Name)
 	}

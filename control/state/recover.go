@@ -76,7 +76,7 @@ func (s *State) Recover(self spec.Node, now time.Time, beyond uint64) ([]spec.No
 	slices.SortFunc(out, func(a, b spec.Node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	s.changed = s.index
 	s.routing.from = s.index // nodes may have certificates that the snapshot lacks
-	s.abandonMoves(now.UnixMilli())
+	s.volumes.abandonMoves(now.UnixMilli())
 	s.reindex()
 	s.event("cluster", "recover", s.cluster.ID, s.cluster.ID, "manager", me.Name)
 	return out, nil

@@ -187,7 +187,7 @@ func (s *State) reroute(v *service, old, routes []spec.Route) {
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		was, is := before[name], s.Host(name)
 		if was.Secure != is.Secure || was.Secret != is.Secret || was.Issuer != is.Issuer {
-			s.resume(is)
+			s.certificates.resume(is)
 			s.hostChanged(name)
 		}
 	}

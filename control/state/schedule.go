@@ -76,7 +76,7 @@ func (s *State) schedule(c *Schedule) Result {
 func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 	switch op.Kind {
 	case OpMove:
-		return s.scheduleMove(op, now)
+		return s.volumes.scheduleMove(op, now)
 	case OpCreate, OpRemove, OpUpdate:
 		v := s.services[op.Service]
 		if v == nil || v.removed || v.Version != op.ServiceVersion || op.Canary && !v.Canary.Active() {
@@ -109,7 +109,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if s.rules >= 5 && s.occupied(v, t.Slot, t) {
 			return false
 		}
-		if t.Node != "" || t.Desired != spec.DesiredRunning || !s.accepts(v, t.Slot, n) || s.assign(t, n, taskNetworks(v.Spec)) != nil {
+		if t.Node != "" || t.Desired != spec.DesiredRunning || !s.volumes.accepts(v, t.Slot, n) || s.assign(t, n, taskNetworks(v.Spec)) != nil {
 			return false
 		}
 		t.Status = spec.TaskStatus{State: spec.TaskAssigned, At: now}
@@ -180,7 +180,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 	if s.rules >= 5 && op.Node != "" && s.occupied(v, op.Slot, nil) {
 		return false
 	}
-	if s.checkID("task", op.Task) != nil || (op.Node != "" && !s.accepts(v, op.Slot, n)) {
+	if s.checkID("task", op.Task) != nil || (op.Node != "" && !s.volumes.accepts(v, op.Slot, n)) {
 		return false
 	}
 	t := &task{seq: s.seq + 1, rev: v.rev, Task: spec.Task{ID: op.Task, Name: name,
@@ -249,7 +249,7 @@ func (s *State) removeSlot(v *service, slot int) bool {
 		s.end(t, spec.DesiredRemove)
 	}
 	if !v.isCanary {
-		s.dropHomes(v, slot)
+		s.volumes.dropHomes(v, slot)
 	}
 	return true
 }

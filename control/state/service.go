@@ -325,7 +325,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	s.renew(v)
 	s.unnameService(v)
 	s.removed[v.ID] = v
-	s.dropOrphans()
+	s.volumes.dropOrphans()
 	s.setPorts(v, nil, "")
 	s.reroute(v, v.Spec.Routes, nil)
 	s.bindService(v)

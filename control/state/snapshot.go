@@ -183,7 +183,8 @@ func restore(b []byte) (*State, error) {
 		return nil, err
 	}
 	s.trust, s.settings = in.Trust, in.Settings
-	s.proxy, s.certificates, s.routing.from = in.Proxy, in.Certificates.restore(), s.index
+	s.proxy, s.routing.from = in.Proxy, s.index
+	s.certificates.restore(in.Certificates)
 	if err := s.restoreAddresses(in.Addresses); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type State struct {
 	tasks      map[string]*task
 	nodes      map[string]*node
 	blobs      map[string]*spec.Blob // secrets and configs
-	volumes    ledger
+	volumes    volumes
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
 	users users
@@ -144,15 +144,17 @@ type Result struct {
 
 // New returns the state before init.
 func New() *State {
-	return &State{
-		routing: newRouting(), certificates: certificatesSnapshot{}.restore(),
+	s := &State{
+		routing:  newRouting(),
 		rules:    Level,
 		networks: map[string]*network{}, services: map[string]*service{}, tasks: map[string]*task{}, nodes: map[string]*node{}, blobs: map[string]*spec.Blob{},
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
 		taskNames: map[string]string{}, taskFolds: map[string]int{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
 		everywhere: map[string]bool{}, svcFolds: map[string]int{}, standalone: map[string]*task{}, position: map[string]int{},
-		volumes: newLedger(), users: newUsers(), audit: newAuditLog(), publishers: map[uint16][]string{},
+		audit: newAuditLog(), publishers: map[uint16][]string{},
 	}
+	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
+	return s
 }
 
 // Index is that of the last command applied, refused ones included.
@@ -565,19 +567,19 @@ func (s *State) dispatch(c Command) Result {
 	case c.UpdateProxy != nil:
 		return s.updateProxy(c.UpdateProxy)
 	case c.ChangeCertificates != nil:
-		return s.changeCertificates(c.ChangeCertificates)
+		return s.certificates.change(c.ChangeCertificates)
 	case c.SetEncryption != nil:
 		return s.setEncryption(c.SetEncryption)
 	case c.ReportVolumes != nil:
-		return s.reportVolumes(c.ReportVolumes)
+		return s.volumes.report(c.ReportVolumes)
 	case c.MoveVolume != nil:
-		return s.moveVolume(c.MoveVolume)
+		return s.volumes.move(c.MoveVolume)
 	case c.UpdateCluster != nil:
 		return s.updateCluster(c.UpdateCluster)
 	case c.ChangeAddress != nil:
 		return s.changeAddress(c.ChangeAddress)
 	case c.ChangeUser != nil:
-		return s.changeUser(c.ChangeUser)
+		return s.users.change(c.ChangeUser)
 	case c.RecordAudit != nil:
 		return s.recordAudit(c.RecordAudit)
 	case c.OpenCluster != nil:

@@ -23,7 +23,7 @@ func (s *State) assignLater(t *task, n *node, asked []spec.NetworkAttachment) er
 		as = append(as, at)
 	}
 	t.Attachments, t.Node = as, n.ID
-	s.claimVolumes(t)
+	s.volumes.claim(t)
 	return nil
 }
 

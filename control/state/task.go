@@ -104,7 +104,7 @@ func (s *State) assign(t *task, n *node, asked []spec.NetworkAttachment) error {
 	}
 	t.Attachments = as
 	t.Node = n.ID
-	s.claimVolumes(t)
+	s.volumes.claim(t)
 	return nil
 }
 
@@ -299,7 +299,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 		st.Message = strings.ToValidUTF8(st.Message[:maxMessage], "") + "…"
 	}
 	if hasRun(st) {
-		s.openVolumes(t)
+		s.volumes.open(t)
 	}
 	switch {
 	case cur.State == spec.TaskLost && st.State.Ended():
@@ -373,7 +373,7 @@ func (s *State) free(t *task) {
 	}
 	t.Status.Released, t.Status.PID = true, 0
 	s.touchTask(t)
-	s.releaseVolumes(t)
+	s.volumes.release(t)
 	v := s.services[t.Service]
 	// One that failed before it was known to run is left for who made it to see
 	// why, and to remove. For a container of Docker's API its node waits instead.

@@ -29,13 +29,14 @@ type ChangeUser struct {
 	RenewKey *spec.UserKey `json:"renew_key,omitempty" level:"12"`
 }
 
-// users are replaced, never changed, so readers may keep them.
+// users is the part of the state with the users. They are replaced, never changed, so readers may keep them.
 type users struct {
+	env   partEnv
 	byID  map[string]*spec.User
 	byKey map[string]*spec.User // an index
 }
 
-func newUsers() users { return users{map[string]*spec.User{}, map[string]*spec.User{}} }
+func newUsers(env partEnv) users { return users{env, map[string]*spec.User{}, map[string]*spec.User{}} }
 
 func (us users) put(u *spec.User) {
 	us.drop(u.ID)
@@ -68,8 +69,10 @@ func (us users) restore(list []spec.User) error {
 }
 
 // Users returns all users, by name.
-func (s *State) Users() (out []spec.User) {
-	for _, u := range s.users.byID {
+func (s *State) Users() []spec.User { return s.users.all() }
+
+func (us users) all() (out []spec.User) {
+	for _, u := range us.byID {
 		out = append(out, *u)
 	}
 	slices.SortFunc(out, func(a, b spec.User) int { return cmp.Compare(a.Name, b.Name) })
@@ -77,16 +80,18 @@ func (s *State) Users() (out []spec.User) {
 }
 
 // User finds a user by ref.
-func (s *State) User(ref string) (spec.User, error) {
-	if u := s.users.byID[ref]; u != nil {
+func (s *State) User(ref string) (spec.User, error) { return s.users.find(ref) }
+
+func (us users) find(ref string) (spec.User, error) {
+	if u := us.byID[ref]; u != nil {
 		return *u, nil
 	}
-	for u := range maps.Values(s.users.byID) {
+	for u := range maps.Values(us.byID) {
 		if strings.EqualFold(u.Name, ref) {
 			return *u, nil
 		}
 	}
-	u, err := byPrefix("user", ref, s.users.byID, nil)
+	u, err := byPrefix("user", ref, us.byID, nil)
 	if err != nil {
 		return spec.User{}, err
 	}
@@ -94,68 +99,70 @@ func (s *State) User(ref string) (spec.User, error) {
 }
 
 // UserOfKey finds the user who has a key.
-func (s *State) UserOfKey(key string) (spec.User, bool) {
-	if u := s.users.byKey[key]; u != nil {
+func (s *State) UserOfKey(key string) (spec.User, bool) { return s.users.ofKey(key) }
+
+func (us users) ofKey(key string) (spec.User, bool) {
+	if u := us.byKey[key]; u != nil {
 		return *u, true
 	}
 	return spec.User{}, false
 }
 
-func (s *State) changeUser(c *ChangeUser) Result {
+func (us users) change(c *ChangeUser) Result {
 	if c.Create != nil {
-		return s.createUser(*c.Create)
+		return us.create(*c.Create)
 	}
-	u, err := s.User(c.Ref)
+	u, err := us.find(c.Ref)
 	switch {
 	case err != nil:
 		return Result{Err: err}
 	case c.Version != 0 && c.Version != u.Version:
 		return Result{Err: failf(ErrConflict, "user %s was changed by another command in the meantime: try again", u.Name)}
 	case c.Remove:
-		s.users.drop(u.ID)
-		s.event("user", "remove", u.ID, u.Name)
+		us.drop(u.ID)
+		us.env.event("user", "remove", u.ID, u.Name)
 		return Result{User: &u}
 	}
 	if r := c.Rights; r != nil && (r.Role != u.Role || !slices.Equal(r.Stacks, u.Stacks) || !slices.Equal(r.Grants, u.Grants)) {
-		u.Role, u.Stacks, u.Grants, u.Version = r.Role, r.Stacks, r.Grants, s.index
+		u.Role, u.Stacks, u.Grants, u.Version = r.Role, r.Stacks, r.Grants, us.env.Index()
 	}
 	if err := u.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
-	if err := s.changeKeys(&u, c); err != nil {
+	if err := us.changeKeys(&u, c); err != nil {
 		return Result{Err: err}
 	}
-	s.users.put(&u)
+	us.put(&u)
 	if c.RenewKey == nil {
-		s.event("user", "update", u.ID, u.Name)
+		us.env.event("user", "update", u.ID, u.Name)
 	}
 	return Result{User: &u}
 }
 
-func (s *State) createUser(u spec.User) Result {
+func (us users) create(u spec.User) Result {
 	if err := u.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
-	if err := s.checkID("user", u.ID); err != nil {
+	if err := us.env.checkID("user", u.ID); err != nil {
 		return Result{Err: err}
 	}
-	for _, o := range s.users.byID {
+	for _, o := range us.byID {
 		if o.ID == u.ID || strings.EqualFold(o.Name, u.Name) {
 			return Result{Err: failf(ErrExists, "user %s exists already: 'shoal user update --invite %[1]s' prints "+
 				"another invitation", u.Name)}
 		}
 	}
-	if len(s.users.byID) >= spec.MaxUsers {
+	if len(us.byID) >= spec.MaxUsers {
 		return Result{Err: failf(ErrExhausted, "the cluster has %d users, which is the limit: remove one", spec.MaxUsers)}
 	}
-	u.Keys, u.Version = nil, s.index
-	s.users.put(&u)
-	s.event("user", "create", u.ID, u.Name)
+	u.Keys, u.Version = nil, us.env.Index()
+	us.put(&u)
+	us.env.event("user", "create", u.ID, u.Name)
 	return Result{User: &u}
 }
 
 // changeKeys applies to u what a command says of keys and invitations.
-func (s *State) changeKeys(u *spec.User, c *ChangeUser) error {
+func (us users) changeKeys(u *spec.User, c *ChangeUser) error {
 	u.Keys = slices.Clone(u.Keys)
 	for _, ref := range c.RemoveKeys {
 		before := len(u.Keys)
@@ -176,7 +183,7 @@ func (s *State) changeKeys(u *spec.User, c *ChangeUser) error {
 		if len(u.Invitation) == 0 || !bytes.Equal(u.Invitation, k.Invitation) {
 			return failf(ErrConflict, "the invitation was used or replaced in the meantime: ask an admin for another")
 		}
-		if k.ID == "" || s.users.byKey[k.ID] != nil {
+		if k.ID == "" || us.byKey[k.ID] != nil {
 			return failf(ErrExists, "the key belongs to a user already: make another")
 		}
 		u.Keys, u.Invitation, u.InvitationEnd = append(u.Keys, *k), nil, 0

@@ -34,7 +34,7 @@ func (p *planner) moveVolumes() bool {
 		if keeps(n) || n.Status != spec.NodeReady || busy[n.ID] {
 			continue
 		}
-		for _, t := range p.s.anchoredOn(n) {
+		for _, t := range p.s.volumes.anchoredOn(n) {
 			if m, _ := p.drainMove(t, n); m != nil && p.mayRetry(m) {
 				m.ID = p.newID(p.s.services[t.Service], t.Slot)
 				p.op(ScheduleOp{Kind: OpMove, Move: m})
@@ -47,13 +47,13 @@ func (p *planner) moveVolumes() bool {
 
 // anchoredOn returns one task of each replica that a drain leaves on a node until its volumes have moved, oldest
 // first. A replica that waits for its restart is one of them.
-func (s *State) anchoredOn(n *node) (out []*task) {
-	for _, vol := range s.volumes.byNode[n.ID] {
-		for _, service := range s.writers(vol, n.ID) {
-			for _, r := range s.replicasAt(s.serviceNamed(service), vol, n.ID) {
+func (vs *volumes) anchoredOn(n *node) (out []*task) {
+	for _, vol := range vs.byNode[n.ID] {
+		for _, service := range vs.writers(vol, n.ID) {
+			for _, r := range vs.replicasAt(vs.env.serviceNamed(service), vol, n.ID) {
 				tasks := r.v.slot(r.slot)
 				i := slices.IndexFunc(tasks, func(t *task) bool { return t.Live() && (t.Node == n.ID || t.Node == "") })
-				if i >= 0 && s.anchored(r.v, r.slot, n) {
+				if i >= 0 && vs.anchored(r.v, r.slot, n) {
 					out = append(out, tasks[i])
 				}
 			}
@@ -69,8 +69,8 @@ func byAge(tasks []*task) []*task {
 }
 
 // failedDrains returns the moves of a volume that have failed since its node was drained.
-func (s *State) failedDrains(name string, n *node) (out []*spec.VolumeMove) {
-	for _, m := range s.volumes.moves {
+func (vs *volumes) failedDrains(name string, n *node) (out []*spec.VolumeMove) {
+	for _, m := range vs.moves {
 		if m.Drain && m.Phase == spec.MoveFailed && m.From == n.ID && m.Version > n.Version && slices.Contains(m.Volumes, name) {
 			out = append(out, m)
 		}
@@ -80,7 +80,7 @@ func (s *State) failedDrains(name string, n *node) (out []*spec.VolumeMove) {
 
 // mayRetry reports whether the wait after a drain's last failed move is over.
 func (p *planner) mayRetry(m *spec.VolumeMove) bool {
-	failed := p.s.failedDrains(m.Volumes[0], p.s.nodes[m.From])
+	failed := p.s.volumes.failedDrains(m.Volumes[0], p.s.nodes[m.From])
 	if len(failed) == 0 {
 		return true
 	}
@@ -97,11 +97,11 @@ func (p *planner) drainMove(t *task, from *node) (m *spec.VolumeMove, stuck stri
 	v := p.s.services[t.Service]
 	m = &spec.VolumeMove{From: from.ID, Drain: true}
 	var writers []replica
-	m.Volumes, writers = p.s.moveGroup(from.ID, p.s.anchor(v, t.Slot, from))
+	m.Volumes, writers = p.s.volumes.moveGroup(from.ID, p.s.volumes.anchor(v, t.Slot, from))
 	if why := p.sourceObstacle(m); why != "" {
 		return nil, why
 	}
-	plans, failed := p.plansOf(m, writers), p.s.failedDrains(m.Volumes[0], from)
+	plans, failed := p.plansOf(m, writers), p.s.volumes.failedDrains(m.Volumes[0], from)
 	sv := p.known(v)
 	var reasons []string
 	for _, again := range []bool{false, true} {
@@ -137,7 +137,7 @@ const maxReasons = 3
 
 // moveObstacle says what keeps a move from beginning or from stopping its replicas; "" if nothing does.
 func (p *planner) moveObstacle(m *spec.VolumeMove) string {
-	volumes, writers := p.s.moveGroup(m.From, m.Volumes...)
+	volumes, writers := p.s.volumes.moveGroup(m.From, m.Volumes...)
 	if len(volumes) != len(m.Volumes) {
 		return "a service has got another volume in the meantime"
 	}
@@ -148,13 +148,13 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 	from := p.s.nodes[m.From]
 	for _, name := range m.Volumes {
 		c := p.s.volumes.copyOn(name, m.From)
-		switch other := p.s.activeMove(name); {
+		switch other := p.s.volumes.activeMove(name); {
 		case other != nil && other != m:
 			return fmt.Sprintf("volume %s is being moved to %s", name, p.s.nodeName(other.To))
 		case c == nil:
 			return fmt.Sprintf("%s has no volume %s", p.s.nodeName(m.From), name)
 		case from == nil || from.Status != spec.NodeReady:
-			return fmt.Sprintf("volume %s is on %s, which %s", name, p.s.copyNode(c), unavailable(from))
+			return fmt.Sprintf("volume %s is on %s, which %s", name, p.s.volumes.copyNode(c), unavailable(from))
 		case c.Mounted:
 			return fmt.Sprintf("volume %s has options, so its files are on another file system", name)
 		}
@@ -162,7 +162,7 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 	if from.Level < levelVolumes {
 		return from.Name + " runs a version that can't move volumes: upgrade Shoal there"
 	}
-	for _, t := range p.s.holders(m.From, m.Volumes...) {
+	for _, t := range p.s.volumes.holders(m.From, m.Volumes...) {
 		if v := p.s.services[t.Service]; t.Live() && (v == nil || v.Spec.Global() && keeps(from)) {
 			return fmt.Sprintf("task %s uses the data on %s, and can't move with it: stop that task first", t.Name, from.Name)
 		}
@@ -174,7 +174,7 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 // and for each that reads the source's copy and has no reason to leave otherwise.
 func (p *planner) plansOf(m *spec.VolumeMove, writers []replica) (out []*servicePlan) {
 	all := slices.DeleteFunc(slices.Clone(writers), func(r replica) bool { return !r.active() })
-	for _, t := range p.s.holders(m.From, m.Volumes...) {
+	for _, t := range p.s.volumes.holders(m.From, m.Volumes...) {
 		r := replica{p.s.services[t.Service], t.Slot}
 		if t.Live() && r.v != nil && r.v.Spec.Replicas == 1 && !m.Drain && !slices.Contains(all, r) {
 			all = append(all, r)
@@ -199,11 +199,11 @@ func (p *planner) targetObstacle(m *spec.VolumeMove, plans []*servicePlan, to *n
 		return to.Name + " runs a version that can't move volumes: upgrade Shoal there"
 	}
 	for _, name := range m.Volumes {
-		if other := p.s.moveAt(name, to.ID); other != nil && other != m {
+		if other := p.s.volumes.moveAt(name, to.ID); other != nil && other != m {
 			return fmt.Sprintf("%s has not removed its copy of volume %s from an earlier move yet", to.Name, name)
 		}
 		c := p.s.volumes.copyOn(name, to.ID)
-		if c != nil && (!c.Empty || c.Mounted || len(p.s.holders(to.ID, name)) > 0) {
+		if c != nil && (!c.Empty || c.Mounted || len(p.s.volumes.holders(to.ID, name)) > 0) {
 			return fmt.Sprintf("%s has another volume %s ('shoal volume rm --node %[1]s %[2]s' deletes it)", to.Name, name)
 		}
 	}
@@ -250,7 +250,7 @@ func (p *planner) nextPhase(m *spec.VolumeMove) (phase, message string) {
 	if m.Phase != spec.MoveStopping {
 		return "", ""
 	}
-	holders := p.s.holders(m.From, m.Volumes...)
+	holders := p.s.volumes.holders(m.From, m.Volumes...)
 	if !slices.ContainsFunc(holders, func(t *task) bool { return t.Service != "" || t.Live() }) {
 		return spec.MoveFinishing, ""
 	}
@@ -263,7 +263,7 @@ func (p *planner) nextPhase(m *spec.VolumeMove) (phase, message string) {
 // afterStart is nextPhase for a move whose replicas start on the target.
 func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 	to, from := p.s.nodes[m.To], p.s.nodes[m.From]
-	_, writers := p.s.moveGroup(m.To, m.Volumes...)
+	_, writers := p.s.volumes.moveGroup(m.To, m.Volumes...)
 	writers = slices.DeleteFunc(writers, func(r replica) bool { return !r.active() || r.runsOn(m.To) })
 	if len(writers) == 0 && to != nil && to.Status == spec.NodeReady {
 		if from == nil {
@@ -272,7 +272,7 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 		return spec.MoveRemoving, ""
 	}
 	// The source's copy is still the same as the target's while no task can have opened that one.
-	held := len(p.s.holders(m.To, m.Volumes...)) > 0
+	held := len(p.s.volumes.holders(m.To, m.Volumes...)) > 0
 	undoable := !m.Opened && !held && from != nil && from.Status == spec.NodeReady
 	why, final := "", false
 	for _, r := range writers {

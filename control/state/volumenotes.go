@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -21,18 +22,29 @@ type VolumeCopy struct {
 	Stack          string   // that its labels name
 }
 
-// VolumeCopies returns the copies of all volumes, by name, then by the node's name.
-func (s *State) VolumeCopies() (out []VolumeCopy) {
-	for _, vol := range s.volumes.byName {
+func (vs *volumes) allCopies() (out []VolumeCopy) {
+	for _, vol := range vs.byName {
 		for _, c := range vol.copies {
 			out = append(out,
-				VolumeCopy{vol.name, c.Node, s.copyNode(c), c.Empty, c.Mounted, s.writers(vol, c.Node), c.Stack})
+				VolumeCopy{vol.name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, vs.writers(vol, c.Node), c.Stack})
 		}
 	}
 	slices.SortFunc(out, func(a, b VolumeCopy) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.NodeName, b.NodeName), cmp.Compare(a.Node, b.Node))
 	})
 	return out
+}
+
+func (vs *volumes) stacks() iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for name, v := range vs.byName {
+			for _, c := range v.copies {
+				if c.Stack != "" && !yield(name, c.Stack) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // VolumeWarning is something about a volume that needs attention.
@@ -47,7 +59,7 @@ type VolumeWarning struct {
 
 // VolumeWarnings returns all warnings about volumes.
 func (s *State) VolumeWarnings() (out []VolumeWarning) {
-	if !s.tracksVolumes() {
+	if !s.volumes.tracked() {
 		return nil
 	}
 	p := newPlanner(s, 0)
@@ -56,11 +68,16 @@ func (s *State) VolumeWarnings() (out []VolumeWarning) {
 			out = append(out, p.serviceWarnings(v)...)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.volumes.byName)) {
-		out = append(out, s.copyWarnings(s.volumes.byName[name])...)
+	return append(out, s.volumes.warnings()...)
+}
+
+// warnings returns the warnings about copies.
+func (vs *volumes) warnings() (out []VolumeWarning) {
+	for _, name := range slices.Sorted(maps.Keys(vs.byName)) {
+		out = append(out, vs.copyWarnings(vs.byName[name])...)
 	}
-	for _, m := range s.volumes.moves {
-		if n := s.nodes[m.Leftover]; n != nil && n.Status != spec.NodeReady {
+	for _, m := range vs.moves {
+		if n := vs.env.nodeWithID(m.Leftover); n != nil && n.Status != spec.NodeReady {
 			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", n.ID,
 				fmt.Sprintf("%s is down, and still has a copy of %s that a move has left there", n.Name, volumesText(m.Volumes)),
 				"bring " + n.Name + " back, which removes the copy, or remove the node"})
@@ -81,7 +98,7 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 		return out
 	}
 	for _, u := range v.VolumeUses(1) {
-		if d := p.s.dataOf(v, 1, u); u.Own && u.Writes && (len(d.copies) == 0 || !d.copies[0].Mounted) {
+		if d := p.s.volumes.dataOf(v, 1, u); u.Own && u.Writes && (len(d.copies) == 0 || !d.copies[0].Mounted) {
 			return append(out, VolumeWarning{spec.VolumeFailsOver, u.Name, name, "",
 				fmt.Sprintf("service %s was created by an earlier version: if the node with volume %s fails, "+
 					"the replica starts on another node without its data", name, u.Name),
@@ -101,13 +118,13 @@ func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 	if n != nil && (len(t.volumes.Names) == 0 || keeps(n) && allow(p.s.rulesOf(v), n.Node)) {
 		return VolumeWarning{}
 	}
-	bound := slices.DeleteFunc(p.s.allDataOf(v, t.Slot), func(d data) bool { return !d.binds })
-	if len(bound) == 0 || n != nil && p.s.activeMove(bound[0].volume) != nil {
+	bound := slices.DeleteFunc(p.s.volumes.allDataOf(v, t.Slot), func(d data) bool { return !d.binds })
+	if len(bound) == 0 || n != nil && p.s.volumes.activeMove(bound[0].volume) != nil {
 		return VolumeWarning{}
 	}
 	w := VolumeWarning{Volume: bound[0].volume, Service: v.Spec.Name, Node: bound[0].copies[0].Node}
 	if n != nil && !keeps(n) {
-		if !p.s.anchored(v, t.Slot, n) {
+		if !p.s.volumes.anchored(v, t.Slot, n) {
 			return VolumeWarning{}
 		}
 		if _, stuck := p.drainMove(t, n); stuck != "" {
@@ -135,27 +152,27 @@ func stuckText(n *node, volume, why string) string {
 }
 
 // copyWarnings returns the copies of a volume that have data which the volume's services don't see.
-func (s *State) copyWarnings(vol *volume) (out []VolumeWarning) {
+func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
 	if len(vol.copies) < 2 {
 		return nil
 	}
 	for _, c := range vol.ranked() {
-		if c.Empty && !c.Mounted || s.moveAt(vol.name, c.Node) != nil {
+		if c.Empty && !c.Mounted || vs.moveAt(vol.name, c.Node) != nil {
 			continue
 		}
-		name := s.copyNode(c)
+		name := vs.copyNode(c)
 		remove := fmt.Sprintf("'shoal volume rm --node %s %s'", name, vol.name)
-		if now := s.leftFor(vol, c); now != nil {
+		if now := vs.leftFor(vol, c); now != nil {
 			out = append(out, VolumeWarning{spec.VolumeDiverged, vol.name, c.LeftBy, c.Node,
 				fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
-					c.LeftBy, vol.name, s.copyNode(now), name),
+					c.LeftBy, vol.name, vs.copyNode(now), name),
 				fmt.Sprintf("to return to that data, scale %s to 0, run 'shoal volume rm --node %s %s', and scale it up; "+
-					"to give it up, run %s", c.LeftBy, s.copyNode(now), vol.name, remove)})
-		} else if service, now := s.soleWriter(vol); now != nil && now != c && c.Used == 0 && c.hasData() &&
-			len(s.holders(c.Node, vol.name)) == 0 {
+					"to give it up, run %s", c.LeftBy, vs.copyNode(now), vol.name, remove)})
+		} else if service, now := vs.soleWriter(vol); now != nil && now != c && c.Used == 0 && c.hasData() &&
+			len(vs.holders(c.Node, vol.name)) == 0 {
 			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, service, c.Node,
 				fmt.Sprintf("service %s uses volume %s on %s, and %s has a volume of that name with other data",
-					service, vol.name, s.copyNode(now), name),
+					service, vol.name, vs.copyNode(now), name),
 				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove)})
 		}
 	}
@@ -163,7 +180,7 @@ func (s *State) copyWarnings(vol *volume) (out []VolumeWarning) {
 }
 
 // leftFor returns the copy that a service uses instead of one that it left, or nil.
-func (s *State) leftFor(vol *volume, c *volumeCopy) *volumeCopy {
+func (vs *volumes) leftFor(vol *volume, c *volumeCopy) *volumeCopy {
 	if c.LeftBy == "" || vol.hasHome(c.LeftBy, c.Node) {
 		return nil
 	}
@@ -174,9 +191,9 @@ func (s *State) leftFor(vol *volume, c *volumeCopy) *volumeCopy {
 }
 
 // soleWriter returns the only service that writes to a volume and its copy, if only one replica does.
-func (s *State) soleWriter(vol *volume) (string, *volumeCopy) {
+func (vs *volumes) soleWriter(vol *volume) (string, *volumeCopy) {
 	for service, slots := range vol.homes {
-		if len(vol.homes) == 1 && len(slots) == 1 && s.serviceNamed(service) != nil {
+		if len(vol.homes) == 1 && len(slots) == 1 && vs.env.serviceNamed(service) != nil {
 			return service, vol.copies[vol.home(service, 0, true)]
 		}
 	}
@@ -190,30 +207,35 @@ func (s *State) VolumeNote(taskID string) string {
 		return ""
 	}
 	v := s.services[t.Service]
-	var notes []string
+	notes := s.volumes.notes(v, t)
+	if w := newPlanner(s, 0).replicaWarning(v, t); w.Kind != "" {
+		notes = append(notes, w.Message)
+	}
+	return strings.Join(notes, "; ")
+}
+
+// notes says which data a replica lacks, and which of its volumes are being moved.
+func (vs *volumes) notes(v *service, t *task) (notes []string) {
 	l := t.volumes.Lacks
-	if l != nil && (s.nodes[l.Node] == nil || s.volumes.copyOn(l.Volume, l.Node) != nil) {
+	if l != nil && (vs.env.nodeWithID(l.Node) == nil || vs.copyOn(l.Volume, l.Node) != nil) {
 		notes = append(notes, l.Message)
 	}
-	for _, u := range s.usesOf(t) {
-		vol := s.volumes.byName[u.Name]
-		if m := s.activeMove(u.Name); m != nil && m.From == t.Node {
-			notes = append(notes, fmt.Sprintf("volume %s is being moved to %s", u.Name, s.nodeName(m.To)))
+	for _, u := range vs.usesOf(t) {
+		vol := vs.byName[u.Name]
+		if m := vs.activeMove(u.Name); m != nil && m.From == t.Node {
+			notes = append(notes, fmt.Sprintf("volume %s is being moved to %s", u.Name, vs.env.nodeName(m.To)))
 		}
 		if vol == nil || !u.Own {
 			continue
 		}
 		for _, c := range vol.ranked() {
 			told := l != nil && l.Volume == u.Name && l.Node == c.Node
-			if c.LeftBy == v.Spec.Name && c.hasData() && !told && s.leftFor(vol, c) != nil {
-				notes = append(notes, fmt.Sprintf("runs without the newer data of volume %s that is on %s", u.Name, s.copyNode(c)))
+			if c.LeftBy == v.Spec.Name && c.hasData() && !told && vs.leftFor(vol, c) != nil {
+				notes = append(notes, fmt.Sprintf("runs without the newer data of volume %s that is on %s", u.Name, vs.copyNode(c)))
 			}
 		}
 	}
-	if w := newPlanner(s, 0).replicaWarning(v, t); w.Kind != "" {
-		notes = append(notes, w.Message)
-	}
-	return strings.Join(notes, "; ")
+	return notes
 }
 
 // Drained is what a drain does to a replica that writes to a volume of the node.
@@ -233,7 +255,7 @@ func (s *State) DrainOf(ref string) ([]Drained, error) {
 	}
 	var out []Drained
 	p := newPlanner(s, 0)
-	for _, t := range byAge(slices.AppendSeq(s.anchoredOn(n), maps.Values(n.tasks))) {
+	for _, t := range byAge(slices.AppendSeq(s.volumes.anchoredOn(n), maps.Values(n.tasks))) {
 		v := s.services[t.Service]
 		if v == nil || v.Spec.Global() || !t.Live() {
 			continue
@@ -246,7 +268,7 @@ func (s *State) DrainOf(ref string) ([]Drained, error) {
 		if i < 0 {
 			continue
 		}
-		d := Drained{Task: t.ID, Service: v.Spec.Name, Volume: cmp.Or(s.anchor(v, t.Slot, n), uses[i].Name)}
+		d := Drained{Task: t.ID, Service: v.Spec.Name, Volume: cmp.Or(s.volumes.anchor(v, t.Slot, n), uses[i].Name)}
 		d.Outcome, d.Message = p.drainOutcome(v, t, n, d.Volume)
 		d.Message = fmt.Sprintf("replica %s.%d %s", v.Spec.Name, t.Slot, d.Message)
 		out = append(out, d)
@@ -258,12 +280,12 @@ func (p *planner) drainOutcome(v *service, t *task, n *node, volume string) (out
 	switch {
 	case p.s.pinnedTo(v, n):
 		return spec.DrainStops, fmt.Sprintf("can run only on %s: it stops until the node is active again", n.Name)
-	case !p.s.anchored(v, t.Slot, n):
+	case !p.s.volumes.anchored(v, t.Slot, n):
 		return spec.DrainLeaves, fmt.Sprintf("starts on another node, without the data that volume %s has on %s", volume, n.Name)
 	case n.Status != spec.NodeReady:
 		return spec.DrainStops, fmt.Sprintf("waits for volume %s, which can move only when %s is back", volume, n.Name)
 	}
-	m, stuck := p.s.activeMove(volume), ""
+	m, stuck := p.s.volumes.activeMove(volume), ""
 	if m == nil || m.From != n.ID {
 		m, stuck = p.drainMove(t, n)
 	}

@@ -25,8 +25,8 @@ func (d data) on(node string) bool {
 }
 
 // dataOf returns where the replica of a slot finds a volume.
-func (s *State) dataOf(v *service, slot int, u spec.VolumeUse) data {
-	d, vol := data{volume: u.Name}, s.volumes.byName[u.Name]
+func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
+	d, vol := data{volume: u.Name}, vs.byName[u.Name]
 	if vol == nil {
 		return d
 	}
@@ -40,25 +40,25 @@ func (s *State) dataOf(v *service, slot int, u spec.VolumeUse) data {
 	}
 	d.copies, d.mine = vol.newest(), u.Writes
 	for service := range vol.homes {
-		d.mine = d.mine && s.serviceNamed(service) == nil
+		d.mine = d.mine && vs.env.serviceNamed(service) == nil
 	}
 	d.binds = d.mine && len(d.copies) > 0 && d.copies[0].hasData() &&
-		!slices.ContainsFunc(s.holders(d.copies[0].Node, u.Name), func(t *task) bool { return s.ofOtherService(v, t) })
+		!slices.ContainsFunc(vs.holders(d.copies[0].Node, u.Name), func(t *task) bool { return vs.ofOtherService(v, t) })
 	return d
 }
 
-func (s *State) ofOtherService(v *service, t *task) bool {
-	o := s.services[t.Service]
+func (vs *volumes) ofOtherService(v *service, t *task) bool {
+	o := vs.env.serviceOf(t)
 	return o != nil && o != v && !o.removed
 }
 
 // allDataOf returns dataOf each volume of a slot that exists, those that bind first.
-func (s *State) allDataOf(v *service, slot int) (out []data) {
-	if !s.tracksVolumes() || v == nil || v.Spec.Global() {
+func (vs *volumes) allDataOf(v *service, slot int) (out []data) {
+	if !vs.tracked() || v == nil || v.Spec.Global() {
 		return nil
 	}
 	for _, u := range v.VolumeUses(slot) {
-		if d := s.dataOf(v, slot, u); len(d.copies) > 0 {
+		if d := vs.dataOf(v, slot, u); len(d.copies) > 0 {
 			out = append(out, d)
 		}
 	}
@@ -80,38 +80,28 @@ func (v *service) hasSlotVolumes() bool {
 }
 
 // anchor returns the volume that keeps a replica on a node that is drained until the volume has moved, or "".
-func (s *State) anchor(v *service, slot int, n *node) string {
-	for _, d := range s.allDataOf(v, slot) {
-		if d.binds && d.on(n.ID) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !s.pinnedTo(v, n) {
+func (vs *volumes) anchor(v *service, slot int, n *node) string {
+	for _, d := range vs.allDataOf(v, slot) {
+		if d.binds && d.on(n.ID) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !vs.env.pinnedTo(v, n) {
 			return d.volume
 		}
 	}
 	return ""
 }
 
-func (s *State) anchored(v *service, slot int, n *node) bool { return s.anchor(v, slot, n) != "" }
-
-// pinnedTo reports whether a service's constraints allow only one node. A drain stops such a service, like any
-// other that can't run elsewhere.
-func (s *State) pinnedTo(v *service, n *node) bool {
-	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, "", 0)
-	if len(v.Spec.Constraints)+len(s.pinned(v.Spec.Networks)) == 0 || !allow(rules, n.Node) {
-		return false
-	}
-	return !slices.ContainsFunc(s.order, func(o *node) bool { return o != n && allow(rules, o.Node) })
-}
+func (vs *volumes) anchored(v *service, slot int, n *node) bool { return vs.anchor(v, slot, n) != "" }
 
 // opensFor reports whether a node takes a slot's next task, as far as the node's status and the moves decide that.
-func (s *State) opensFor(v *service, slot int, n *node) bool {
-	if n == nil || n.Status != spec.NodeReady || !assignable(n) && (keeps(n) || !s.anchored(v, slot, n)) {
+func (vs *volumes) opensFor(v *service, slot int, n *node) bool {
+	if n == nil || n.Status != spec.NodeReady || !assignable(n) && (keeps(n) || !vs.anchored(v, slot, n)) {
 		return false
 	}
-	return s.blockingMove(v, slot, n.ID) == nil
+	return vs.blockingMove(v, slot, n.ID) == nil
 }
 
 // blockingMove returns the move that keeps a slot's volumes from being used on a node, or nil.
-func (s *State) blockingMove(v *service, slot int, node string) *spec.VolumeMove {
-	for _, m := range s.volumes.moves {
+func (vs *volumes) blockingMove(v *service, slot int, node string) *spec.VolumeMove {
+	for _, m := range vs.moves {
 		if blocks(m, node) && slices.ContainsFunc(v.VolumeUses(slot), func(u spec.VolumeUse) bool {
 			return slices.Contains(m.Volumes, u.Name)
 		}) {
@@ -122,11 +112,11 @@ func (s *State) blockingMove(v *service, slot int, node string) *spec.VolumeMove
 }
 
 // accepts reports whether a slot's next task may be assigned to a node.
-func (s *State) accepts(v *service, slot int, n *node) bool {
-	if !s.opensFor(v, slot, n) {
+func (vs *volumes) accepts(v *service, slot int, n *node) bool {
+	if !vs.opensFor(v, slot, n) {
 		return false
 	}
-	return !v.waitsForData() || !slices.ContainsFunc(s.allDataOf(v, slot), func(d data) bool { return d.binds && !d.on(n.ID) })
+	return !v.waitsForData() || !slices.ContainsFunc(vs.allDataOf(v, slot), func(d data) bool { return d.binds && !d.on(n.ID) })
 }
 
 // pickFor is pick for the next task of a slot.
@@ -138,12 +128,12 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, string) {
 	p.prepare(sv)
 	defer func() { sv.only = nil }()
 	among := func(ok func(n *node) bool) (int, string) {
-		sv.only = func(i int) bool { return ok(p.nodes[i]) && p.s.opensFor(v, slot, p.nodes[i]) }
+		sv.only = func(i int) bool { return ok(p.nodes[i]) && p.s.volumes.opensFor(v, slot, p.nodes[i]) }
 		return p.pick(sv)
 	}
-	all := p.s.allDataOf(v, slot)
+	all := p.s.volumes.allDataOf(v, slot)
 	for _, d := range all {
-		if m := p.s.moveAt(d.volume, d.copies[0].Node); m != nil && blocks(m, d.copies[0].Node) {
+		if m := p.s.volumes.moveAt(d.volume, d.copies[0].Node); m != nil && blocks(m, d.copies[0].Node) {
 			return -1, fmt.Sprintf("%s %s to %s", spec.WaitsForMove, d.volume, p.s.nodeName(m.To))
 		}
 	}
@@ -216,7 +206,7 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 		}
 	}
 	// The ledger has neither directories of nodes, nor anything while older managers are in the cluster.
-	untracked := !p.s.tracksVolumes() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
+	untracked := !p.s.volumes.tracked() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
 	if last != nil && (untracked || v.OwnsFiles()) {
 		add(last.started != 0, last.Node)
 	}
@@ -236,7 +226,7 @@ func lastPlaced(v *service, slot int) (last *task) {
 // noteClaims remembers that this plan puts a slot's volumes on a node, for other services with the same volumes.
 func (p *planner) noteClaims(sv *servicePlan, slot, node int) {
 	for _, u := range sv.v.VolumeUses(slot) {
-		if _, ok := p.claims[u.Name]; !ok && p.s.tracksVolumes() {
+		if _, ok := p.claims[u.Name]; !ok && p.s.volumes.tracked() {
 			if p.claims == nil {
 				p.claims = map[string]int{}
 			}
@@ -252,10 +242,10 @@ func awaitsMove(t *task) bool { return strings.HasPrefix(t.Status.Message, spec.
 func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (cause, hint string) {
 	d, service := bound[0], sv.v.Spec.Name
 	c := d.copies[0]
-	name, n := p.s.copyNode(c), p.s.nodes[c.Node]
+	name, n := p.s.volumes.copyNode(c), p.s.nodes[c.Node]
 	for _, o := range bound[1:] {
 		if !o.on(c.Node) {
-			return fmt.Sprintf("volume %s is on %s, but volume %s is on %s", d.volume, name, o.volume, p.s.copyNode(o.copies[0])),
+			return fmt.Sprintf("volume %s is on %s, but volume %s is on %s", d.volume, name, o.volume, p.s.volumes.copyNode(o.copies[0])),
 				fmt.Sprintf("run 'shoal volume move %s %s'", o.volume, name)
 		}
 	}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"maps"
+	"slices"
 	"testing"
 
 	"github.com/shoalnet/shoal/spec"
@@ -59,7 +60,7 @@ func TestReplicaReturnsToItsVolume(t *testing.T) {
 					return out
 				}
 				before, first := nodes(), d.live(id)[0]
-				for _, node := range before {
+				for _, node := range slices.Sorted(maps.Values(before)) {
 					d.crowd(d.nodes[node])
 				}
 				replace(d, id)

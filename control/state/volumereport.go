@@ -33,26 +33,23 @@ type FoundVolume struct {
 	Stack   string `json:"stack,omitempty" level:"12"`  // that its labels name
 }
 
-// VolumesIndex returns the index of the last change to a node's copies or moves. It returns 0 if the managers don't
-// keep track of volumes.
-func (s *State) VolumesIndex(node string) uint64 {
-	if !s.tracksVolumes() {
+func (vs *volumes) indexOf(node string) uint64 {
+	if !vs.tracked() {
 		return 0
 	}
-	return max(s.volumes.changed[node], s.volumes.restored, 1)
+	return max(vs.changed[node], vs.restored, 1)
 }
 
-// VolumeNews returns the Found and Gone of a report that brings the state in line with a node's list.
-func (s *State) VolumeNews(node string, index uint64, list []FoundVolume) (found []FoundVolume, gone []string) {
-	held, listed := s.heldOn(node), map[string]bool{}
+func (vs *volumes) news(node string, index uint64, list []FoundVolume) (found []FoundVolume, gone []string) {
+	held, listed := vs.heldOn(node), map[string]bool{}
 	for _, f := range list {
-		if !listed[f.Name] && s.isNews(node, index, f, held) {
+		if !listed[f.Name] && vs.isNews(node, index, f, held) {
 			found = append(found, f)
 		}
 		listed[f.Name] = true
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.volumes.byNode[node])) {
-		if !listed[name] && s.isGone(node, index, name, held) {
+	for _, name := range slices.Sorted(maps.Keys(vs.byNode[node])) {
+		if !listed[name] && vs.isGone(node, index, name, held) {
 			gone = append(gone, name)
 		}
 	}
@@ -60,9 +57,9 @@ func (s *State) VolumeNews(node string, index uint64, list []FoundVolume) (found
 }
 
 // heldOn returns the names of the volumes that a node's tasks have.
-func (s *State) heldOn(node string) map[string]bool {
+func (vs *volumes) heldOn(node string) map[string]bool {
 	held := map[string]bool{}
-	if n := s.nodes[node]; n != nil {
+	if n := vs.env.nodeWithID(node); n != nil {
 		for _, t := range n.tasks {
 			for _, name := range t.volumes.Names {
 				held[name] = held[name] || t.holds()
@@ -73,14 +70,14 @@ func (s *State) heldOn(node string) map[string]bool {
 }
 
 // isNews reports whether the ledger has to change for a volume that a node has.
-func (s *State) isNews(node string, index uint64, f FoundVolume, held map[string]bool) bool {
-	if s.moveAt(f.Name, node) != nil || spec.ValidateVolumeName(f.Name) != nil {
+func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[string]bool) bool {
+	if vs.moveAt(f.Name, node) != nil || spec.ValidateVolumeName(f.Name) != nil {
 		return false
 	}
-	c := s.volumes.copyOn(f.Name, node)
+	c := vs.copyOn(f.Name, node)
 	if c == nil {
 		// A move may have removed it since the list was made.
-		return !slices.ContainsFunc(s.volumes.moves, func(m *spec.VolumeMove) bool {
+		return !slices.ContainsFunc(vs.moves, func(m *spec.VolumeMove) bool {
 			return m.Version > index && (m.From == node || m.To == node) && slices.Contains(m.Volumes, f.Name)
 		})
 	}
@@ -89,63 +86,63 @@ func (s *State) isNews(node string, index uint64, f FoundVolume, held map[string
 }
 
 // isGone reports whether the ledger has to forget a copy that its node doesn't list.
-func (s *State) isGone(node string, index uint64, name string, held map[string]bool) bool {
-	c := s.volumes.copyOn(name, node)
-	return c != nil && c.Version <= index && !held[name] && s.moveAt(name, node) == nil
+func (vs *volumes) isGone(node string, index uint64, name string, held map[string]bool) bool {
+	c := vs.copyOn(name, node)
+	return c != nil && c.Version <= index && !held[name] && vs.moveAt(name, node) == nil
 }
 
-func (s *State) reportVolumes(c *ReportVolumes) Result {
-	n := s.nodes[c.Node]
+func (vs *volumes) report(c *ReportVolumes) Result {
+	n := vs.env.nodeWithID(c.Node)
 	if n == nil {
 		return Result{Err: &NotFoundError{"node", c.Node}}
 	}
-	if !s.tracksVolumes() {
+	if !vs.tracked() {
 		return Result{Err: failf(ErrLevel, "reports of volumes need all managers at feature level %d", levelVolumes)}
 	}
-	held := s.heldOn(n.ID)
+	held := vs.heldOn(n.ID)
 	for _, name := range c.Gone {
-		if s.isGone(n.ID, c.Index, name, held) {
-			s.volumes.drop(s.volumes.byName[name], n.ID)
+		if vs.isGone(n.ID, c.Index, name, held) {
+			vs.drop(vs.byName[name], n.ID)
 		}
 	}
 	for _, f := range c.Found {
-		known := s.volumes.copyOn(f.Name, n.ID) != nil
-		if !s.isNews(n.ID, c.Index, f, held) || !known && len(s.volumes.byNode[n.ID]) >= MaxNodeVolumes {
+		known := vs.copyOn(f.Name, n.ID) != nil
+		if !vs.isNews(n.ID, c.Index, f, held) || !known && len(vs.byNode[n.ID]) >= MaxNodeVolumes {
 			continue
 		}
-		vol, here := s.volumes.ensure(f.Name, n.ID, s.index)
+		vol, here := vs.ensure(f.Name, n.ID, vs.env.Index())
 		if here.Created != 0 && here.Created != f.Created && here.hasData() {
-			s.noteRecreated(vol, n)
+			vs.noteRecreated(vol, n)
 		}
 		if here.Mounted, here.Created, here.Stack = f.Mounted, f.Created, f.Stack; !held[f.Name] {
 			here.Empty = f.Empty
 		}
 		if !known && here.hasData() {
-			s.inherit(vol, n)
+			vs.inherit(vol, n)
 		}
 	}
 	for _, step := range c.Steps {
-		s.takeStep(n.ID, step, c.Now)
+		vs.takeStep(n.ID, step, c.Now)
 	}
 	return Result{}
 }
 
 // noteRecreated records that a node has lost a volume, and that replicas run on the one that it has created instead.
-func (s *State) noteRecreated(vol *volume, n *node) {
-	for _, t := range s.holders(n.ID, vol.name) {
-		if v := s.services[t.Service]; v != nil && vol.hasHome(v.Spec.Name, n.ID) {
-			s.setLack(v, t, lack{vol.name, n.ID, fmt.Sprintf("started on a new copy of volume %s: %s had lost the one with its data", vol.name, n.Name)})
+func (vs *volumes) noteRecreated(vol *volume, n *node) {
+	for _, t := range vs.holders(n.ID, vol.name) {
+		if v := vs.env.serviceOf(t); v != nil && vol.hasHome(v.Spec.Name, n.ID) {
+			vs.setLack(v, t, lack{vol.name, n.ID, fmt.Sprintf("started on a new copy of volume %s: %s had lost the one with its data", vol.name, n.Name)})
 		}
 	}
 }
 
 // inherit gives a node that has joined again, under a new ID, the homes that it had under its old one.
-func (s *State) inherit(vol *volume, n *node) {
+func (vs *volumes) inherit(vol *volume, n *node) {
 	for _, id := range slices.Sorted(maps.Keys(vol.copies)) {
-		old := s.nodes[id]
-		if id != n.ID && (old == nil || old.Status == spec.NodeDown) && strings.EqualFold(s.copyNode(vol.copies[id]), n.Name) {
+		old := vs.env.nodeWithID(id)
+		if id != n.ID && (old == nil || old.Status == spec.NodeDown) && strings.EqualFold(vs.copyNode(vol.copies[id]), n.Name) {
 			was := *vol.copies[id]
-			s.volumes.transfer(vol.name, id, n.ID, s.index)
+			vs.transfer(vol.name, id, n.ID, vs.env.Index())
 			vol.copies[n.ID].Used, vol.copies[n.ID].LeftBy = was.Used, was.LeftBy
 		}
 	}

@@ -125,7 +125,7 @@ func (d *disks) write(n *simNode) {
 		if t == nil || n.tasks[id].State != spec.TaskRunning {
 			continue
 		}
-		for _, u := range d.s.usesOf(t) {
+		for _, u := range d.s.volumes.usesOf(t) {
 			if rows := d.rows[n.id][u.Name]; u.Writes {
 				row := len(d.acked[u.Name]) + 1
 				d.rows[n.id][u.Name], d.acked[u.Name] = append(slices.Clone(rows), row), append(d.acked[u.Name], row)
@@ -137,7 +137,7 @@ func (d *disks) write(n *simNode) {
 // sync reports a node's volumes and the next step of its moves, and returns whether that was news.
 func (d *disks) sync(n *simNode) bool {
 	d.Helper()
-	if !d.s.tracksVolumes() {
+	if !d.s.volumes.tracked() {
 		return false
 	}
 	r := &ReportVolumes{Node: n.id, Index: d.s.Index(), Now: d.now}
@@ -191,7 +191,7 @@ func (d *disks) move(name, to string) Result {
 func (d *disks) wantAll(service string) {
 	d.Helper()
 	for _, t := range d.live(service) {
-		for _, u := range d.s.usesOf(d.s.tasks[t.ID]) {
+		for _, u := range d.s.volumes.usesOf(d.s.tasks[t.ID]) {
 			if have, want := d.rows[t.Node][u.Name], d.acked[u.Name]; !slices.Equal(have, want) {
 				d.Fatalf("%s on %s has %d of %d rows of volume %s\n%s%+v", t.Name, d.s.nodeName(t.Node), len(have), len(want),
 					u.Name, d.dump(), d.s.Moves())

@@ -14,7 +14,7 @@ import (
 // levelVolumes is the feature level from which the managers keep track of volumes, and nodes can move them.
 const levelVolumes = 8
 
-func (s *State) tracksVolumes() bool { return s.level >= levelVolumes }
+func (vs *volumes) tracked() bool { return vs.env.Level() >= levelVolumes }
 
 // taskVolumes are the named volumes of a task that has a node.
 type taskVolumes struct {
@@ -38,8 +38,8 @@ func (t *task) mounts(names ...string) bool {
 }
 
 // holders returns the tasks that a node has, or may have, with one of the volumes, oldest first.
-func (s *State) holders(node string, names ...string) (out []*task) {
-	if n := s.nodes[node]; n != nil {
+func (vs *volumes) holders(node string, names ...string) (out []*task) {
+	if n := vs.env.nodeWithID(node); n != nil {
 		for _, t := range n.tasks {
 			if t.holds() && t.mounts(names...) {
 				out = append(out, t)
@@ -50,8 +50,8 @@ func (s *State) holders(node string, names ...string) (out []*task) {
 }
 
 // usesOf returns the volumes that a task's own template names.
-func (s *State) usesOf(t *task) []spec.VolumeUse {
-	v := s.services[t.Service]
+func (vs *volumes) usesOf(t *task) []spec.VolumeUse {
+	v := vs.env.serviceOf(t)
 	if v == nil {
 		return t.Spec.VolumeUses()
 	}
@@ -60,26 +60,23 @@ func (s *State) usesOf(t *task) []spec.VolumeUse {
 	return then.VolumeUses(t.Slot)
 }
 
-// serviceNamed returns the service of a name, or nil.
-func (s *State) serviceNamed(name string) *service { return s.services[s.svcNames[name]] }
-
-// claimVolumes notes that a task's node will create those of its volumes that it lacks.
-func (s *State) claimVolumes(t *task) {
-	if !s.tracksVolumes() || len(t.Spec.Mounts) == 0 {
+// claim notes that a task's node will create those of its volumes that it lacks.
+func (vs *volumes) claim(t *task) {
+	if !vs.tracked() || len(t.Spec.Mounts) == 0 {
 		return
 	}
 	t.volumes = taskVolumes{}
-	for _, u := range s.usesOf(t) {
+	for _, u := range vs.usesOf(t) {
 		t.volumes.Names = append(t.volumes.Names, u.Name)
-		s.volumes.ensure(u.Name, t.Node, s.index)
+		vs.ensure(u.Name, t.Node, vs.env.Index())
 	}
 }
 
-// releaseVolumes has a task's node list its volumes again: the task may not have created or filled them.
-func (s *State) releaseVolumes(t *task) {
+// release has a task's node list its volumes again: the task may not have created or filled them.
+func (vs *volumes) release(t *task) {
 	for _, name := range t.volumes.Names {
-		if s.volumes.copyOn(name, t.Node) != nil {
-			s.volumes.ensure(name, t.Node, s.index)
+		if vs.copyOn(name, t.Node) != nil {
+			vs.ensure(name, t.Node, vs.env.Index())
 		}
 	}
 }
@@ -89,44 +86,44 @@ func hasRun(st spec.TaskStatus) bool {
 	return st.State >= spec.TaskStarting && st.State <= spec.TaskComplete || st.Listened || st.ExitCode != 0
 }
 
-// openVolumes notes that a task's program has started, and makes its node the home of its slot.
-func (s *State) openVolumes(t *task) {
+// open notes that a task's program has started, and makes its node the home of its slot.
+func (vs *volumes) open(t *task) {
 	if len(t.volumes.Names) == 0 || t.volumes.Opened {
 		return
 	}
 	t.volumes.Opened = true
-	v := s.services[t.Service]
-	for _, u := range s.usesOf(t) {
+	v := vs.env.serviceOf(t)
+	for _, u := range vs.usesOf(t) {
 		if !u.Writes || !t.mounts(u.Name) {
 			continue
 		}
-		if m := s.moveAt(u.Name, t.Node); m != nil && m.To == t.Node {
+		if m := vs.moveAt(u.Name, t.Node); m != nil && m.To == t.Node {
 			m.Opened = true
 		}
-		if s.volumes.copyOn(u.Name, t.Node) == nil {
+		if vs.copyOn(u.Name, t.Node) == nil {
 			continue // it has moved away, and the node refuses to mount it
 		}
-		vol, c := s.volumes.ensure(u.Name, t.Node, s.index)
+		vol, c := vs.ensure(u.Name, t.Node, vs.env.Index())
 		switch {
 		case v == nil || v.Spec.Global():
-		case s.replaced(v, t) && vol.home(v.Spec.Name, t.Slot, u.Own) != "":
+		case vs.replaced(v, t) && vol.home(v.Spec.Name, t.Slot, u.Own) != "":
 			c.LeftBy = v.Spec.Name // it ran while its node was cut off
 		default:
-			s.noteLack(v, t, u, vol, c)
-			s.settleOn(v, t.Slot, u, vol, c)
+			vs.noteLack(v, t, u, vol, c)
+			vs.settleOn(v, t.Slot, u, vol, c)
 		}
 		c.Empty = false
 	}
 }
 
 // replaced reports whether a later task of t's slot has started.
-func (s *State) replaced(v *service, t *task) bool {
+func (vs *volumes) replaced(v *service, t *task) bool {
 	return !t.Live() && slices.ContainsFunc(v.slot(t.Slot), func(o *task) bool { return o.seq > t.seq && o.volumes.Opened })
 }
 
 // noteLack records it if a replica starts on a copy that isn't the one with its data.
-func (s *State) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, c *volumeCopy) {
-	data := s.dataOf(v, t.Slot, u)
+func (vs *volumes) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, c *volumeCopy) {
+	data := vs.dataOf(v, t.Slot, u)
 	if len(data.copies) == 0 || slices.Contains(data.copies, c) {
 		return
 	}
@@ -138,68 +135,68 @@ func (s *State) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, c *
 	if c.Empty {
 		what = "a new copy"
 	}
-	message := fmt.Sprintf("started on %s of volume %s: the newer data is on %s", what, u.Name, s.copyNode(had))
+	message := fmt.Sprintf("started on %s of volume %s: the newer data is on %s", what, u.Name, vs.copyNode(had))
 	if data.mine {
 		had.LeftBy = v.Spec.Name
-		vol.rehome(had.Node, "", func(service string) bool { return s.serviceNamed(service) == nil })
+		vol.rehome(had.Node, "", func(service string) bool { return vs.env.serviceNamed(service) == nil })
 	} else {
-		message = fmt.Sprintf("started on %s of volume %s: another service uses the copy on %s", what, u.Name, s.copyNode(had))
+		message = fmt.Sprintf("started on %s of volume %s: another service uses the copy on %s", what, u.Name, vs.copyNode(had))
 	}
-	s.setLack(v, t, lack{u.Name, had.Node, message})
+	vs.setLack(v, t, lack{u.Name, had.Node, message})
 }
 
-func (s *State) setLack(v *service, t *task, l lack) {
+func (vs *volumes) setLack(v *service, t *task, l lack) {
 	t.volumes.Lacks = &l
-	s.event("volume", "diverge", l.Volume, l.Volume, "service", v.Spec.Name, "task", t.Name, "node", s.nodeName(t.Node),
+	vs.env.event("volume", "diverge", l.Volume, l.Volume, "service", v.Spec.Name, "task", t.Name, "node", vs.env.nodeName(t.Node),
 		"message", l.Message)
 }
 
 // settleOn makes a copy the home of a slot.
-func (s *State) settleOn(v *service, slot int, u spec.VolumeUse, vol *volume, c *volumeCopy) {
+func (vs *volumes) settleOn(v *service, slot int, u spec.VolumeUse, vol *volume, c *volumeCopy) {
 	if u.Own {
 		delete(vol.homes, v.Spec.Name)
 	}
-	vol.rehome(c.Node, "", func(service string) bool { return s.serviceNamed(service) == nil })
+	vol.rehome(c.Node, "", func(service string) bool { return vs.env.serviceNamed(service) == nil })
 	vol.setHome(v.Spec.Name, slot, c.Node)
-	if c.Used = s.index; c.LeftBy == v.Spec.Name || s.serviceNamed(c.LeftBy) == nil {
+	if c.Used = vs.env.Index(); c.LeftBy == v.Spec.Name || vs.env.serviceNamed(c.LeftBy) == nil {
 		c.LeftBy = ""
 	}
-	s.dropOrphansOf(vol)
+	vs.dropOrphansOf(vol)
 }
 
 // copyNode returns the name of a copy's node.
-func (s *State) copyNode(c *volumeCopy) string { return cmp.Or(c.Removed, s.nodeName(c.Node)) }
+func (vs *volumes) copyNode(c *volumeCopy) string { return cmp.Or(c.Removed, vs.env.nodeName(c.Node)) }
 
 // dropHomes forgets where a slot that was scaled away had the volumes that the other replicas go on to use.
-func (s *State) dropHomes(v *service, slot int) {
+func (vs *volumes) dropHomes(v *service, slot int) {
 	if v.Spec.Replicas == 0 {
 		return
 	}
 	for _, u := range v.VolumeUses(slot) {
-		if vol := s.volumes.byName[u.Name]; vol != nil && len(vol.homes[v.Spec.Name]) > 1 {
+		if vol := vs.byName[u.Name]; vol != nil && len(vol.homes[v.Spec.Name]) > 1 {
 			delete(vol.homes[v.Spec.Name], slot)
 		}
 	}
 }
 
 // writers returns the names of the existing services that have a home on a node's copy, sorted.
-func (s *State) writers(vol *volume, node string) (out []string) {
+func (vs *volumes) writers(vol *volume, node string) (out []string) {
 	for _, service := range slices.Sorted(maps.Keys(vol.homes)) {
-		if s.serviceNamed(service) != nil && vol.hasHome(service, node) {
+		if vs.env.serviceNamed(service) != nil && vol.hasHome(service, node) {
 			out = append(out, service)
 		}
 	}
 	return out
 }
 
-// orphanVolumes keeps of a removed node's copies those that replicas wait for.
-func (s *State) orphanVolumes(n *node) {
-	for _, vol := range s.volumes.byNode[n.ID] {
+// orphan keeps of a removed node's copies those that replicas wait for.
+func (vs *volumes) orphan(n *node) {
+	for _, vol := range vs.byNode[n.ID] {
 		vol.copies[n.ID].Removed = n.Name
-		s.dropOrphansOf(vol)
+		vs.dropOrphansOf(vol)
 	}
-	delete(s.volumes.changed, n.ID)
-	for _, m := range s.volumes.moves {
+	delete(vs.changed, n.ID)
+	for _, m := range vs.moves {
 		if m.Leftover == n.ID {
 			if m.Leftover = ""; m.Phase == spec.MoveRemoving {
 				m.Phase = spec.MoveDone
@@ -209,41 +206,20 @@ func (s *State) orphanVolumes(n *node) {
 }
 
 // dropOrphans forgets the copies on removed nodes that no replica waits for.
-func (s *State) dropOrphans() {
-	for node, volumes := range s.volumes.byNode {
-		if s.nodes[node] == nil {
+func (vs *volumes) dropOrphans() {
+	for node, volumes := range vs.byNode {
+		if vs.env.nodeWithID(node) == nil {
 			for _, vol := range volumes {
-				s.dropOrphansOf(vol)
+				vs.dropOrphansOf(vol)
 			}
 		}
 	}
 }
 
-func (s *State) dropOrphansOf(vol *volume) {
+func (vs *volumes) dropOrphansOf(vol *volume) {
 	for node, c := range vol.copies {
-		if c.Removed != "" && len(s.writers(vol, node)) == 0 {
-			s.volumes.drop(vol, node)
+		if c.Removed != "" && len(vs.writers(vol, node)) == 0 {
+			vs.drop(vol, node)
 		}
 	}
-}
-
-// adoptVolumes fills the ledger from the tasks of a cluster that reaches levelVolumes. Its services keep failing
-// over.
-func (s *State) adoptVolumes() {
-	for _, v := range s.services {
-		v.failsOver = true
-	}
-	events := len(s.events)
-	tasks := byAge(slices.Collect(maps.Values(s.tasks)))
-	for _, live := range []bool{false, true} { // a replica that runs has the last word
-		for _, t := range tasks {
-			if t.Live() != live || s.nodes[t.Node] == nil {
-				continue
-			}
-			if s.claimVolumes(t); t.started != 0 || hasRun(t.Status) {
-				s.openVolumes(t)
-			}
-		}
-	}
-	s.events = s.events[:events] // these tasks started long ago
 }
