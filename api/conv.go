@@ -324,7 +324,8 @@ func ToUpdateStatus(u *shoalv1.UpdateStatus) *spec.UpdateStatus {
 	if u == nil {
 		return nil
 	}
-	return &spec.UpdateStatus{State: u.GetState(), StartedAt: u.GetStartedAtMs(), CompletedAt: u.GetCompletedAtMs(), Message: u.GetMessage(), Since: u.GetSince()}
+	return &spec.UpdateStatus{State: u.GetState(), StartedAt: u.GetStartedAtMs(), CompletedAt: u.GetCompletedAtMs(), Message: u.GetMessage(), Since: u.GetSince(),
+		Cause: ToCause(u.GetCause())}
 }
 
 // Service is s on the wire; running is the leader's count.
@@ -339,7 +340,8 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 	}
 	out.Canary = Canary(s.Canary)
 	if u := s.Update; u != nil {
-		out.UpdateStatus = &shoalv1.UpdateStatus{State: u.State, StartedAtMs: u.StartedAt, CompletedAtMs: u.CompletedAt, Message: u.Message, Since: u.Since}
+		out.UpdateStatus = &shoalv1.UpdateStatus{State: u.State, StartedAtMs: u.StartedAt, CompletedAtMs: u.CompletedAt, Message: u.Message, Since: u.Since,
+			Cause: Cause(u.Cause)}
 	}
 	return out
 }
@@ -378,12 +380,14 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 
 // TaskStatus is s on the wire.
 func TaskStatus(s spec.TaskStatus) *shoalv1.TaskStatus {
-	return &shoalv1.TaskStatus{State: s.State.String(), Message: s.Message, ExitCode: int32(s.ExitCode), Pid: int32(s.PID), AtMs: s.At, Released: s.Released, Wired: s.Wired, Listened: s.Listened, Run: int32(s.Run), Health: s.Health, Paused: s.Paused}
+	return &shoalv1.TaskStatus{State: s.State.String(), Message: s.Message, ExitCode: int32(s.ExitCode), Pid: int32(s.PID), AtMs: s.At, Released: s.Released, Wired: s.Wired, Listened: s.Listened, Run: int32(s.Run), Health: s.Health, Paused: s.Paused,
+		Cause: Cause(s.Cause)}
 }
 
 // ToTaskStatus is the inverse of TaskStatus.
 func ToTaskStatus(s *shoalv1.TaskStatus) (spec.TaskStatus, error) {
-	out := spec.TaskStatus{Message: s.GetMessage(), ExitCode: int(s.GetExitCode()), PID: int(s.GetPid()), At: s.GetAtMs(), Released: s.GetReleased(), Wired: s.GetWired(), Listened: s.GetListened(), Run: int(s.GetRun()), Health: s.GetHealth(), Paused: s.GetPaused()}
+	out := spec.TaskStatus{Message: s.GetMessage(), ExitCode: int(s.GetExitCode()), PID: int(s.GetPid()), At: s.GetAtMs(), Released: s.GetReleased(), Wired: s.GetWired(), Listened: s.GetListened(), Run: int(s.GetRun()), Health: s.GetHealth(), Paused: s.GetPaused(),
+		Cause: ToCause(s.GetCause())}
 	var err error
 	out.State, err = spec.ParseTaskState(s.GetState())
 	return out, err

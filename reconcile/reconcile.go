@@ -151,6 +151,14 @@ type ObjectStatus struct {
 	Since  time.Time     `json:"since"` // when the phase last changed
 	Err    string        `json:"error,omitempty"`
 	Tries  int           `json:"tries,omitempty"` // failures in a row
+	// Failure has Op and Err as values. It is nil unless the phase is Failed.
+	Failure *Failure `json:"-"`
+}
+
+// Failure is an operation that failed, and its error.
+type Failure struct {
+	Op  Op // nil if the loop could not observe
+	Err error
 }
 
 type object struct {
@@ -412,7 +420,7 @@ func (l *Loop[W, H]) pass(ctx context.Context) time.Duration {
 	}
 	if err != nil {
 		p.Err = fmt.Errorf("observe: %w", err)
-		wait = min(wait, l.note(ObjectStatus{Object: l.name + ": observe", Op: "observe"}, err, start))
+		wait = min(wait, l.note(ObjectStatus{Object: l.name + ": observe", Op: "observe"}, nil, err, start))
 	} else {
 		l.clear(l.name + ": observe")
 		if l.seen != nil {
@@ -446,7 +454,7 @@ func (l *Loop[W, H]) pass(ctx context.Context) time.Duration {
 				if err != nil && ctx.Err() != nil {
 					return wait
 				}
-				if delay := l.note(statusOf(op), err, time.Now()); err != nil {
+				if delay := l.note(statusOf(op), op, err, time.Now()); err != nil {
 					errs = append(errs, fmt.Errorf("%s: %w", op, err))
 					wait = min(wait, delay)
 				} else {
@@ -535,7 +543,7 @@ func statusOf(op Op) ObjectStatus {
 
 // note records the outcome of an operation and returns the delay before its
 // retry.
-func (l *Loop[W, H]) note(of ObjectStatus, err error, now time.Time) time.Duration {
+func (l *Loop[W, H]) note(of ObjectStatus, applied Op, err error, now time.Time) time.Duration {
 	name, op := of.Object, of.Op
 	l.mu.Lock()
 	l.failing = l.failing || err != nil
@@ -554,13 +562,13 @@ func (l *Loop[W, H]) note(of ObjectStatus, err error, now time.Time) time.Durati
 	}
 	o.Op, o.Owner = op, of.Owner
 	if err == nil {
-		o.Err, o.Tries, o.delay = "", 0, 0
+		o.Err, o.Failure, o.Tries, o.delay = "", nil, 0, 0
 	} else {
 		o.Tries++
 		o.delay = min(max(2*o.delay, backoffMin), backoffMax)
 		o.retryAt = now.Add(o.delay)
 		changed = changed || o.Err != err.Error()
-		o.Err = err.Error()
+		o.Err, o.Failure = err.Error(), &Failure{applied, err}
 	}
 	// What mends itself in the next tries is nothing for a person to act on.
 	cry := err != nil && !o.cried && now.Sub(o.Since) >= cryAfter

@@ -97,6 +97,8 @@ type Status struct {
 	PID      int    `json:"pid,omitempty"`       // of the program, as the host numbers it
 	ExitCode int    `json:"exit_code,omitempty"` // 128+N after signal N
 	Err      string `json:"err,omitempty"`       // why it ended, when that is not its exit status
+	// Cause has the code of Err. A runtime may leave it empty.
+	Cause spec.Cause `json:"cause,omitzero"`
 	// Note is what a person should know of a task for as long as it lasts: that its output
 	// can't be kept.
 	Note      string    `json:"note,omitempty"`

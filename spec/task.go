@@ -94,6 +94,8 @@ type TaskStatus struct {
 	Health string `json:"health,omitempty" level:"4"`
 	// Paused: its processes are frozen.
 	Paused bool `json:"paused,omitempty" level:"5"`
+	// Cause is Message as a value.
+	Cause Cause `json:"cause,omitzero" level:"13"`
 }
 
 // Stopping is how a task is to be stopped, where who stops it says so: the other fields

@@ -155,6 +155,8 @@ type UpdateStatus struct {
 	// Since is the number of the last task that was made before it, of the managers' own
 	// count: clocks of leaders differ. 0: not noted.
 	Since uint64 `json:"since,omitempty" level:"4"`
+	// Cause is that of the failed task which Message quotes.
+	Cause Cause `json:"cause,omitzero" level:"13"`
 }
 
 // Active tells whether tasks are being replaced.

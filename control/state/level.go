@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 12
+const Level = 13
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -38,6 +38,7 @@ var Levels = []string{
 		"the log drivers none, journald and syslog; settings of the cluster; reserved addresses",
 	11: "floating addresses; routes and their certificates; canaries",
 	12: "users and their roles; the audit log; read-only APIs of containers",
+	13: "the causes of tasks' messages as codes",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

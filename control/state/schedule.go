@@ -41,6 +41,8 @@ type ScheduleOp struct {
 	Move *spec.VolumeMove `json:"move,omitempty" level:"8"`
 	// Canary is set if Slot or State is of the service's canary.
 	Canary bool `json:"canary,omitempty" level:"11"`
+	// Cause is that of Message.
+	Cause spec.Cause `json:"cause,omitzero" level:"13"`
 }
 
 // String is for logs.

@@ -45,6 +45,9 @@ func (f *filler) fill(v reflect.Value) {
 	case reflect.TypeFor[spec.TaskState]():
 		v.SetInt(1 + f.n%int64(len(spec.TaskStates())-1))
 		return
+	case reflect.TypeFor[spec.CauseArgs]():
+		v.Set(reflect.ValueOf(spec.NewCauseArgs(map[string]string{"detail": fmt.Sprint("text", f.n)})))
+		return
 	case reflect.TypeFor[spec.EndpointState]():
 		v.SetInt(1 + f.n%2)
 		return
