@@ -72,6 +72,7 @@ require (
 	github.com/mdlayher/packet v1.1.2
 	github.com/mholt/acmez/v3 v3.1.7
 	github.com/moby/term v0.5.2
+	github.com/rogpeppe/go-internal v1.16.0
 	go.uber.org/zap v1.28.0
 )
 

@@ -35,7 +35,7 @@ var Rules = []Rule{
 	{From: "./reconcile/...", To: "./...", Except: []string{"./reconcile/..."}, Why: "the loop knows no plane"},
 	{From: "./runtime", To: "./runtime/...", Why: "the interface does not know its implementations"},
 	{From: "./control/state", To: "./control", Why: "the state machine is pure: raft calls it, it does not call raft"},
-	{From: "...", To: "./agent", Except: []string{"./cmd/shoal", "./cmd/shoal/internal/linux/agentcmd", "./agent/...", "./internal/testkit/fleet"}, Why: "the agent joins the others; none of them knows it"},
+	{From: "...", To: "./agent", Except: []string{"./cmd/shoal", "./cmd/shoal/internal/linux/agentcmd", "./agent/...", "./internal/testkit/fleet/..."}, Why: "the agent joins the others; none of them knows it"},
 	{From: "./docker/...", To: "./control/...", Why: "who comes by Docker's API is a user like any other: package client asks the managers"},
 	{From: "./stack/...", To: "./control/...", Why: "who deploys a stack is a user like any other: package client asks the managers"},
 	{From: "./ui", To: "./control/...", Why: "who looks at the page is a user like any other: package client asks the managers"},

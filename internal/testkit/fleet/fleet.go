@@ -32,6 +32,7 @@ type Node struct {
 	Socket string
 	Local  shoalv1connect.LocalClient
 
+	config    agent.Config
 	agent     *agent.Agent
 	balancers *balancers
 }
@@ -48,6 +49,9 @@ type Config struct {
 
 	ControlPort, GossipPort int            // 0: the default
 	Images                  runtime.Images // nil: tasks have no images
+
+	// Equip adds to an agent's configuration, as package sim does. It may be nil.
+	Equip func(*agent.Config)
 }
 
 // New prepares an agent with an address of this machine.
@@ -58,7 +62,7 @@ func New(name string, addr netip.Addr, cfg Config) (*Node, error) {
 	if cfg.Calm {
 		poll, ping = 30*time.Second, time.Second
 	}
-	a, err := agent.New(agent.Config{
+	n.config = agent.Config{
 		NodeName: name, DataDir: filepath.Join(cfg.Dir, name), Socket: n.Socket, Instance: "shoal",
 		ControlPort: cmp.Or(cfg.ControlPort, agent.DefaultControlPort), Images: cfg.Images,
 		GossipPort:    cmp.Or(cfg.GossipPort, agent.DefaultGossipPort),
@@ -66,13 +70,21 @@ func New(name string, addr netip.Addr, cfg Config) (*Node, error) {
 		Cleanup:    func() error { return nil },
 		HostRoutes: func() []netip.Prefix { return nil }, Upstreams: func() []netip.AddrPort { return nil }, SearchDomains: func() []string { return nil },
 		Log: cfg.Log.With("on", name), LargeAbove: cfg.LargeAbove, CPUs: cfg.CPUs, Poll: poll, Gossip: gossip.Tuning{PingInterval: ping},
-	})
-	if err != nil {
+	}
+	if cfg.Equip != nil {
+		cfg.Equip(&n.config)
+	}
+	if err := n.Renew(); err != nil {
 		return nil, err
 	}
-	client := peer.UnixClient(n.Socket)
-	n.agent, n.Local = a, shoalv1connect.NewLocalClient(client, "http://shoal")
+	n.Local = shoalv1connect.NewLocalClient(peer.UnixClient(n.Socket), "http://shoal")
 	return n, nil
+}
+
+// Renew prepares the next agent after Run has returned. It finds the same kernel and programs.
+func (n *Node) Renew() (err error) {
+	n.agent, err = agent.New(n.config)
+	return err
 }
 
 // Run runs the agent until ctx ends.

@@ -1,0 +1,108 @@
+package world
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
+)
+
+// worlds counts the simulated worlds of this process. Each has its own /24.
+var worlds atomic.Uint32
+
+// Simulate starts machines whose agents run in this process. The first of them become managers, and the others
+// workers. With no managers, the machines are in no cluster.
+func Simulate(ctx context.Context, nodes, managers int) (_ *World, err error) {
+	w := &World{Registry: &sim.Registry{}, program: []byte("simulated")}
+	if w.Dir, err = os.MkdirTemp(memory, "w"); err != nil {
+		return nil, err
+	}
+	var logs []*os.File
+	w.close = func() (err error) {
+		for i, n := range w.Nodes {
+			err = errors.Join(err, n.PowerOff(), logs[i].Close())
+		}
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, w.Close())
+		}
+	}()
+	number := worlds.Add(1)
+	for i := 1; i <= nodes; i++ {
+		name, addr := fmt.Sprintf("node%d", i), netip.AddrFrom4([4]byte{100, 64 + byte(number>>8), byte(number), byte(i)})
+		log, err := os.Create(filepath.Join(w.Dir, name+".log"))
+		if err != nil {
+			return nil, err
+		}
+		m := &sim.Machine{Name: name, Addr: addr, Dir: w.Dir, Registry: w.Registry, Log: slog.New(slog.NewTextHandler(log, nil))}
+		logs = append(logs, log)
+		w.Nodes = append(w.Nodes, &Node{Machine: m, Name: name, Addr: addr, API: client.New(m.Socket()), log: log.Name()})
+		if err := m.Start(); err != nil {
+			return nil, err
+		}
+	}
+	if managers == 0 {
+		return w, nil
+	}
+	first := w.Nodes[0]
+	if _, err := first.API.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{})); err != nil {
+		return nil, err
+	}
+	for i, n := range w.Nodes[1:] {
+		if err := w.Join(ctx, n, first, i+1 < managers); err != nil {
+			return nil, err
+		}
+	}
+	return w, Await(ctx, func() error { return w.ready(ctx) })
+}
+
+// Join adds a node to the cluster of a manager.
+func (w *World) Join(ctx context.Context, n, by *Node, manager bool) error {
+	role := "worker"
+	if manager {
+		role = "manager"
+	}
+	r := w.Run(ctx, Command{Node: by, Args: []string{"shoal", "token", "show", "-q", role}})
+	if r.Code != 0 {
+		return r.Err()
+	}
+	_, err := n.API.Local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: by.Addr.String(), Token: strings.TrimSpace(r.Stdout)}))
+	return err
+}
+
+// ready returns nil when all nodes can run containers, all managers vote, and the cluster has all features.
+func (w *World) ready(ctx context.Context) error {
+	nodes, _, err := w.Nodes[0].API.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if n.Status != "ready" || !n.Containers || n.Role == "manager" && !n.Voter {
+			return fmt.Errorf("%s isn't ready: %v", n.Name, n)
+		}
+	}
+	for _, n := range w.Nodes {
+		info, err := n.API.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+		if err != nil {
+			return err
+		}
+		if info.Msg.ClusterLevel < state.Level {
+			return fmt.Errorf("%s is at feature level %d", n.Name, info.Msg.ClusterLevel)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,16 @@
+// Package scenarios runs the text files in testdata against simulated nodes: see docs/scenarios.md.
+package scenarios
+
+import (
+	"os"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/shoalnet/shoal/integration/internal/script"
+	"github.com/shoalnet/shoal/integration/internal/world"
+)
+
+func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, 6)) }
+
+func TestScenarios(t *testing.T) { testscript.Run(t, script.Params(t.Context(), "testdata")) }

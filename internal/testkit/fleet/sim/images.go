@@ -1,0 +1,157 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/imagefile"
+	"github.com/shoalnet/shoal/runtime"
+)
+
+// images are those of one machine. As in containerd, an image exists as long as a name leads to it.
+type images struct {
+	node     string
+	registry *Registry
+	programs *programs
+
+	mu    sync.Mutex
+	held  map[string]held // by full name
+	nodes runtime.ImageNodes
+}
+
+var (
+	_ runtime.SharedImages = (*images)(nil)
+	_ runtime.ImageTagger  = (*images)(nil)
+)
+
+type held struct {
+	runtime.HeldImage
+	imagefile.Image
+	by string // "task" and "user" pull; "load" stands for all other ways
+}
+
+func (s *images) put(name string, image imagefile.Image, by string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	name = fullName(name)
+	s.held[name] = held{runtime.HeldImage{Name: name, Digest: digestOf(image), Since: time.Now(), Pulled: by != "load"}, image, by}
+}
+
+func (s *images) drop(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.held, name)
+}
+
+func (s *images) all() []held {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.held), func(a, b held) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// find returns an image by its name, or else by the digest at the end of ref.
+func (s *images) find(ref string) (held, error) {
+	all, name := s.all(), fullName(ref)
+	i := slices.IndexFunc(all, func(h held) bool { return h.Name == name })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(h held) bool { return strings.HasSuffix(ref, h.Digest) })
+	}
+	if i < 0 {
+		return held{}, fmt.Errorf("%w: %s", runtime.ErrNoImage, ref)
+	}
+	return all[i], nil
+}
+
+func (s *images) describe(h held) runtime.Image {
+	return runtime.Image{
+		Name: shortName(h.Name), Ref: h.Name, Digest: h.Digest, Size: int64(len(h.Layer)), Created: h.Since,
+		InUse: s.programs.users(func(t *task) []string { return []string{t.digest} })[h.Digest],
+	}
+}
+
+func (s *images) Health(context.Context) (string, error) { return "simulated", nil }
+
+func (s *images) Images(context.Context) (out []runtime.Image, _ error) {
+	for _, h := range s.all() {
+		out = append(out, s.describe(h))
+	}
+	return out, nil
+}
+
+func (s *images) InspectImage(_ context.Context, ref string) (runtime.Image, json.RawMessage, error) {
+	h, err := s.find(ref)
+	return s.describe(h), h.Config, err
+}
+
+func (s *images) RemoveImage(_ context.Context, ref string, force bool) ([]string, error) {
+	h, err := s.find(ref)
+	if err != nil {
+		return nil, err
+	}
+	last := !slices.ContainsFunc(s.all(), func(o held) bool { return o.Digest == h.Digest && o.Name != h.Name })
+	if users := s.describe(h).InUse; last && len(users) > 0 && !force {
+		return nil, fmt.Errorf("image %s is used by task %s", ref, strings.Join(users, ", "))
+	}
+	s.drop(h.Name)
+	return []string{h.Name}, nil
+}
+
+func (s *images) PruneImages(_ context.Context, all bool, unused time.Duration, onlyTasks bool) (gone []string, size int64, _ error) {
+	for _, h := range s.all() {
+		chosen := (all || strings.Contains(h.Name, "@")) && (!onlyTasks || h.by == "task") && time.Since(h.Since) >= unused
+		if i := s.describe(h); chosen && len(i.InUse) == 0 {
+			s.drop(h.Name)
+			gone, size = append(gone, h.Name), size+i.Size
+		}
+	}
+	return gone, size, nil
+}
+
+func (s *images) Load(ctx context.Context, r io.Reader, as string) ([]string, error) {
+	name, image, err := readArchive(r)
+	name = fullName(cmp.Or(as, name))
+	if check := runtime.NameCheck(ctx); err == nil && check != nil {
+		err = check(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.put(name, image, "load")
+	return []string{shortName(name)}, nil
+}
+
+func (s *images) Save(_ context.Context, refs []string, w io.Writer) error {
+	if len(refs) != 1 {
+		return errors.New("a simulated node saves one image at a time")
+	}
+	h, err := s.find(refs[0])
+	if err != nil {
+		return err
+	}
+	b, err := h.Archive(h.Name)
+	if err == nil {
+		_, err = w.Write(b)
+	}
+	return err
+}
+
+func (s *images) TagImage(_ context.Context, ref, name string) error {
+	h, err := s.find(ref)
+	if err == nil {
+		s.put(name, h.Image, "load")
+	}
+	return err
+}
+
+func (s *images) VolumesInUse(context.Context) (map[string][]string, error) {
+	return s.programs.users(func(t *task) []string { return t.volumes }), nil
+}

@@ -1,0 +1,145 @@
+// Package sim gives the agents of package fleet machines with just enough truth for users' commands: volumes with
+// files, images with digests, and programs (package app) that take time and can fail. No packet of a task is sent.
+//
+// Machines have their addresses on the loopback device, so the process needs a network namespace of its own.
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/client"
+	dockerapi "github.com/shoalnet/shoal/docker/api"
+	"github.com/shoalnet/shoal/ingress/ingresstest"
+	"github.com/shoalnet/shoal/internal/testkit/app"
+	"github.com/shoalnet/shoal/internal/testkit/fleet"
+	"github.com/shoalnet/shoal/runtime/volume"
+)
+
+// Machine is one computer. Its files and images outlast PowerOff. Its methods are for one goroutine.
+type Machine struct {
+	Name     string
+	Addr     netip.Addr
+	Dir      string // shared with the other machines
+	Registry *Registry
+	Log      *slog.Logger
+
+	node      *fleet.Node // nil: the machine is off
+	programs  *programs
+	images    *images
+	ready     chan struct{} // gets a value when an agent has opened its sockets
+	stopAgent func() error  // nil: no agent runs
+}
+
+// Socket returns the path of the agent's socket.
+func (m *Machine) Socket() string { return m.DataDir() + ".sock" }
+
+// DockerSocket returns the path of the socket of Docker's API.
+func (m *Machine) DockerSocket() string { return m.DataDir() + "-docker.sock" }
+
+// DataDir returns the agent's data directory.
+func (m *Machine) DataDir() string { return filepath.Join(m.Dir, m.Name) }
+
+// Start switches the machine on and starts its agent, unless they run. It returns when the agent's sockets are open.
+func (m *Machine) Start() (err error) {
+	switch {
+	case m.stopAgent != nil:
+		return nil
+	case m.node != nil:
+		err = m.node.Renew()
+	default:
+		if err := m.address("replace"); err != nil {
+			return err
+		}
+		m.node, err = fleet.New(m.Name, m.Addr, fleet.Config{Dir: m.Dir, Log: m.Log, CPUs: 4, Equip: m.equip})
+	}
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- m.node.Run(ctx) }()
+	select {
+	case <-m.ready:
+		m.stopAgent = func() error { cancel(); return <-ended }
+		return nil
+	case err := <-ended:
+		cancel()
+		return fmt.Errorf("the agent of %s: %w", m.Name, err)
+	}
+}
+
+// equip sets up what a machine has after it boots.
+func (m *Machine) equip(cfg *agent.Config) {
+	if m.images == nil {
+		m.programs = &programs{dir: m.DataDir() + "-tasks", tasks: map[string]*task{}}
+		m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
+		m.programs.images, m.ready = m.images, make(chan struct{})
+	}
+	cfg.Ready = func() { m.ready <- struct{}{} }
+	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
+	m.programs.boot(cfg.Runtime, cfg.Volumes)
+	cfg.Runtime, cfg.Images = m.programs, m.images
+	ports := ingresstest.NewFake()
+	cfg.Ingress, cfg.Overlay = ports, egressLinks{cfg.Overlay, ports}
+	cfg.DockerSocket, cfg.Docker = m.DockerSocket(), dockerapi.New(client.New(cfg.Socket), cfg.Version, cfg.Log)
+	cfg.DockerFor = agent.DockerServers{
+		Full: func(c *client.Client) http.Handler { return dockerapi.New(c, cfg.Version, cfg.Log) },
+		ReadOnly: func(c *client.Client, refused func(string)) http.Handler {
+			return dockerapi.NewReadOnly(c, cfg.Version, cfg.Log, refused)
+		},
+	}
+}
+
+// StopAgent ends the agent. The programs go on.
+func (m *Machine) StopAgent() error {
+	stop := m.stopAgent
+	if m.stopAgent = nil; stop == nil {
+		return nil
+	}
+	return stop()
+}
+
+// PowerOff takes the machine off the network, and ends its agent and its programs.
+func (m *Machine) PowerOff() error {
+	if m.node == nil {
+		return nil
+	}
+	err := errors.Join(m.address("delete"), m.StopAgent(), m.programs.powerOff())
+	m.node = nil
+	return err
+}
+
+// Backends returns where the machine sends new connections to each virtual IP.
+func (m *Machine) Backends(ctx context.Context) (map[netip.Addr][]netip.Addr, error) {
+	if m.node == nil {
+		return nil, nil
+	}
+	backends, _, err := m.node.Backends(ctx)
+	return backends, err
+}
+
+// Crash kills the program of a task, and reports whether it ran on this machine.
+func (m *Machine) Crash(task string) bool {
+	return m.programs.Signal(context.Background(), task, "SIGKILL") == nil
+}
+
+// Sicken makes the server of a task unhealthy, and reports whether it was healthy on this machine.
+func (m *Machine) Sicken(task string) bool {
+	return os.Remove(filepath.Join(m.programs.dir, task, app.HealthFile)) == nil
+}
+
+func (m *Machine) address(verb string) error {
+	if out, err := exec.Command("ip", "address", verb, m.Addr.String()+"/32", "dev", "lo").CombinedOutput(); err != nil {
+		return fmt.Errorf("%s the address of %s: %w: %s", verb, m.Name, err, out)
+	}
+	return nil
+}
