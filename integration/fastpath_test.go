@@ -17,10 +17,14 @@ import (
 
 // onPath runs tests of the shared lab, which has --fast-path auto, in a lab with another value.
 func onPath(t *testing.T, path string, tests map[string]func(*testing.T)) {
-	s := own(t, "fp"+path[:3], lab.Options{AgentArgs: []string{"--fast-path=" + path}})
 	was := theLab
-	defer func() { theLab = was }()
-	theLab = func() (*lab.Lab, error) { return s.Lab, nil }
+	theLab = &sharedLab{options: lab.Options{Name: "fp" + path[:3], AgentArgs: []string{"--fast-path=" + path}}}
+	defer func() {
+		if err := theLab.remove(); err != nil {
+			t.Error(err)
+		}
+		theLab = was
+	}()
 	for name, test := range tests {
 		t.Run(name, test)
 	}

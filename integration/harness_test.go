@@ -36,7 +36,6 @@ var (
 	inVM   = os.Getenv("SHOAL_TEST_VM") != ""
 	repo   string
 	labsMu sync.Mutex
-	labs   []*lab.Lab            // to be removed at the end
 	held   = map[string]func(){} // releases the names of labs
 )
 
@@ -100,10 +99,8 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "labs of an earlier run:", err)
 	}
 	defer func() {
-		for _, l := range labs {
-			if err := l.Down(context.Background()); err != nil {
-				fmt.Fprintln(os.Stderr, "lab down:", err)
-			}
+		if err := theLab.remove(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
 		}
 		for name, release := range held {
 			if !isUp(name) { // else the next run removes it
@@ -201,37 +198,6 @@ func removeLab(name string) error {
 		return err
 	}
 	return l.Down(context.Background())
-}
-
-var theLab = sync.OnceValues(func() (*lab.Lab, error) {
-	o := forGuest(lab.Options{Name: labName("it"), Binary: filepath.Join(bin, "shoal")})
-	if inVM && !nltest.HasCards() {
-		o.AgentArgs = []string{"--fast-path=network"} // else sockets would balance, not IPVS
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
-	defer cancel()
-	l, err := lab.Up(ctx, o)
-	if err == nil {
-		labsMu.Lock()
-		labs = append(labs, l)
-		labsMu.Unlock()
-	}
-	return l, err
-})
-
-// shared is the lab of the tests that leave nodes alone. Tests that use it don't
-// run in parallel, and have it to themselves.
-func shared(t *testing.T) site {
-	t.Helper()
-	l, err := theLab()
-	if err != nil {
-		t.Fatalf("lab up: %v", err)
-	}
-	s := site{t, l}
-	t.Cleanup(s.reset)
-	t.Cleanup(s.explain)
-	t.Cleanup(s.failOnRaces)
-	return s
 }
 
 // reset removes what a test made.

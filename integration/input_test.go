@@ -36,7 +36,7 @@ func TestBadInput(t *testing.T) {
 		"exec nosuch true":                                "nosuch",
 		"stop nosuch":                                     "nosuch",
 		"node inspect nosuch":                             "nosuch",
-		"node update --availability drain no":             "no",
+		"node update --availability drain no-such":        "no-such",
 		"net create app":                                  "app",
 		"svc create --name web -- sleep 1":                "web",
 		"run -d --name c1 -- sleep 1":                     "c1",
