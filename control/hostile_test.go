@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -110,16 +111,13 @@ func (h *hostile) fill(m protoreflect.Message, depth int) {
 // more.
 func TestHostileNumbers(t *testing.T) {
 	t.Parallel()
-	seed, rounds := uint64(1), uint64(40)
-	for name, to := range map[string]*uint64{"SHOAL_HOSTILE_SEED": &seed, "SHOAL_HOSTILE_ROUNDS": &rounds} {
-		if v := os.Getenv(name); v != "" {
-			var err error
-			if *to, err = strconv.ParseUint(v, 10, 64); err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
+	seed, rounds := seedtest.Get(t, 1, "SHOAL_HOSTILE_SEED"), uint64(40)
+	if v := os.Getenv("SHOAL_HOSTILE_ROUNDS"); v != "" {
+		var err error
+		if rounds, err = strconv.ParseUint(v, 10, 64); err != nil {
+			t.Fatalf("SHOAL_HOSTILE_ROUNDS: %v", err)
 		}
 	}
-	t.Logf("SHOAL_HOSTILE_SEED=%d", seed)
 	h := &hostile{Rand: rand.New(rand.NewPCG(seed, 7))}
 	n := newCluster(t, 1)[0]
 	worker := newNode(t, "worker", spec.RoleWorker)

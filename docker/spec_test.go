@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/api"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -176,12 +177,7 @@ func text(v any) string { b, _ := json.MarshalIndent(v, "", " "); return string(
 
 // TestNothingIsLost reads, changes and writes back random specs, as Docker's clients do.
 func TestNothingIsLost(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	if v, err := strconv.ParseUint(os.Getenv("SHOAL_DOCKER_SEED"), 10, 64); err == nil {
-		seed = v
-	}
-	r := rnd{rand.New(rand.NewPCG(seed, 0))}
-	t.Logf("SHOAL_DOCKER_SEED=%d", seed)
+	r := rnd{rand.New(rand.NewPCG(seedtest.Get(t, 1, "SHOAL_DOCKER_SEED"), 0))}
 	for range 500 {
 		posted := sent(t, r.docker())
 		s, _, err := ToServiceSpec(posted)

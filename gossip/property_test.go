@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -32,13 +33,14 @@ func TestEventuallyAllViewsAreEqual(t *testing.T) {
 	if n, err := strconv.Atoi(os.Getenv("GOSSIP_RUNS")); err == nil {
 		runs = n
 	}
-	seed := int(time.Now().UnixNano() % 1_000_000_000)
+	seed := int(seedtest.Get(t, 1))
 	if n, err := strconv.Atoi(os.Getenv("GOSSIP_SEED")); err == nil {
 		seed, runs = n, 1
 	}
 	for run := range runs {
 		t.Run(fmt.Sprint("seed=", seed+run), func(t *testing.T) {
-			playScript(t, rapid.Custom(drawScript).Example(seed+run))
+			script := rapid.Custom(drawScript).Example(seed + run)
+			inVirtualTime(t, func(t *testing.T) { playScript(t, script) })
 		})
 	}
 }

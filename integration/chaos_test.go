@@ -1,13 +1,13 @@
 package integration
 
 import (
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/testkit/chaos"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 )
 
 // TestChaos gives a lab random commands and faults for a while, and holds it against
@@ -16,15 +16,13 @@ import (
 func TestChaos(t *testing.T) {
 	long(t)
 	t.Parallel()
-	seed, length := rand.Uint64N(1_000_000), 2*time.Minute
-	for name, set := range map[string]func(uint64){"SHOAL_CHAOS_SEED": func(n uint64) { seed = n }, "SHOAL_CHAOS_SECONDS": func(n uint64) { length = time.Duration(n) * time.Second }} {
-		if v := os.Getenv(name); v != "" {
-			n, err := strconv.ParseUint(v, 10, 32)
-			if err != nil {
-				t.Fatalf("%s=%s: want a number: %v", name, v, err)
-			}
-			set(n)
+	seed, length := seedtest.Get(t, 1, "SHOAL_CHAOS_SEED"), 2*time.Minute
+	if v := os.Getenv("SHOAL_CHAOS_SECONDS"); v != "" {
+		n, err := strconv.ParseUint(v, 10, 32)
+		if err != nil {
+			t.Fatalf("SHOAL_CHAOS_SECONDS=%s: want a number: %v", v, err)
 		}
+		length = time.Duration(n) * time.Second
 	}
 	r, err := chaos.Run(t.Context(), chaos.Options{Seed: seed, Duration: length, Bin: bin, Name: labName("chaos"), Out: t.Output()})
 	t.Logf("seed %d: %s", seed, r)

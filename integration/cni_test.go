@@ -20,6 +20,7 @@ import (
 	types100 "github.com/containernetworking/cni/pkg/types/100"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -142,10 +143,10 @@ func TestInterruptedAdd(t *testing.T) {
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	conf := s.conf("node2", "app", "{}")
-	killed := 0
+	killed, random := 0, rand.New(rand.NewPCG(seedtest.Get(t, 1), 0))
 	for i := range 40 {
 		c := s.container(fmt.Sprint("cut", i))
-		if _, err := c.attempt("ADD", conf, time.Duration(10+rand.IntN(300))*time.Millisecond); err != nil {
+		if _, err := c.attempt("ADD", conf, time.Duration(10+random.IntN(300))*time.Millisecond); err != nil {
 			killed++
 		}
 		switch i % 3 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/integration/internal/differential"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -100,9 +101,5 @@ func TestLikeDockerd(t *testing.T) {
 func TestLikeDockerdLong(t *testing.T) {
 	long(t)
 	s, p := besideDockerd(t, "difl")
-	first, err := strconv.ParseUint(os.Getenv("SHOAL_SEED"), 10, 64)
-	if err != nil {
-		first = 5
-	}
-	s.generated(p, first, 30)
+	s.generated(p, seedtest.Get(t, 5), 30)
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/testkit/chaos"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -26,14 +27,7 @@ import (
 func TestFilesOfANode(t *testing.T) {
 	long(t)
 	t.Parallel()
-	seed, rounds := uint64(11), 8
-	if v := os.Getenv("SHOAL_FILES_SEED"); v != "" {
-		n, err := strconv.ParseUint(v, 10, 64)
-		if err != nil {
-			t.Fatalf("SHOAL_FILES_SEED=%s: want a number: %v", v, err)
-		}
-		seed = n
-	}
+	seed, rounds := seedtest.Get(t, 11, "SHOAL_FILES_SEED"), 8
 	if v := os.Getenv("SHOAL_FILES_ROUNDS"); v != "" {
 		n, err := strconv.Atoi(v)
 		if err != nil {
@@ -41,7 +35,6 @@ func TestFilesOfANode(t *testing.T) {
 		}
 		rounds = n
 	}
-	t.Logf("SHOAL_FILES_SEED=%d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	s := own(t, "files", lab.Options{Nodes: 3})
 	s.ok("node1", "shoal net create app")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
@@ -162,9 +163,7 @@ func TestContainersOutliveKills(t *testing.T) {
 	long(t)
 	t.Parallel()
 	r := withRegistry(t, "outlive", lab.Options{Nodes: 2, Managers: 1})
-	seed := time.Now().UnixNano()
-	t.Logf("seed %d", seed)
-	rnd := rand.New(rand.NewSource(seed))
+	rnd := rand.New(rand.NewSource(int64(seedtest.Get(t, 1))))
 	busybox := needContainers(t)
 	// What is in each makes it another image, and its fetching take a while.
 	image := func(i int) anImage {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/overlay"
 )
 
@@ -91,11 +92,7 @@ var volatile = regexp.MustCompile(`(?m)^\d+: |@if\d+|@\S+:|link-netnsid \d+|link
 // which draws as many as there are.
 func TestMutations(t *testing.T) {
 	needKernel(t)
-	seed := uint64(time.Now().UnixNano())
-	if s, err := strconv.ParseUint(os.Getenv("SHOAL_MUTATE_SEED"), 10, 64); err == nil {
-		seed = s
-	}
-	t.Logf("SHOAL_MUTATE_SEED=%d", seed)
+	seed := seedtest.Get(t, 1, "SHOAL_MUTATE_SEED")
 	rng := rand.New(rand.NewPCG(seed, 0))
 	m := machines(t, 1)[0]
 	m.v6 = true

@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/nl/nltest"
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/policy"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -266,12 +267,5 @@ func (w *world) connect(from, to end, proto string, port uint16, v6 bool) (ok bo
 }
 
 func seed(t testing.TB) *rand.Rand {
-	n := uint64(20260731)
-	if s := os.Getenv("SHOAL_POLICY_SEED"); s != "" {
-		if _, err := fmt.Sscan(s, &n); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("SHOAL_POLICY_SEED=%d", n)
-	return rand.New(rand.NewPCG(n, 1))
+	return rand.New(rand.NewPCG(seedtest.Get(t, 20260731, "SHOAL_POLICY_SEED"), 1))
 }
