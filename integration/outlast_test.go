@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -31,9 +32,11 @@ func TestSessionsOutlastAgent(t *testing.T) {
 	}
 	s.ok("node1", "shoal svc create -q --name chat -- sh -c 'while :; do echo x; sleep 0.2; done'")
 	s.ok("node1", "shoal run -d --name base -- sleep 600")
+	base := fmt.Sprint(s.task("base").Status.PID)
 	begin("here", "", append(words("shoal run --rm --name here --"), count(100, 3)...)...)
 	begin("there", "", append(words("shoal run --rm --node node2 --name there --"), count(100, 4)...)...)
-	begin("short", "", words("shoal run --rm --name short -- sh -c 'sleep 4; echo done; exit 5'")...)
+	killed := filepath.Join(t.TempDir(), "killed")
+	begin("short", "", words("shoal run --rm --name short -- sh -c 'until [ -e "+killed+" ]; do sleep 0.1; done; sleep 4; echo done; exit 5'")...)
 	begin("exec", "", words("shoal exec base sleep 600")...)
 	heard := filepath.Join(t.TempDir(), "heard")
 	begin("logs", "", "sh", "-c", "shoal svc logs -f --tail 0 --raw chat > "+heard+"; code=$?; cat "+heard+"; exit $code")
@@ -41,30 +44,48 @@ func TestSessionsOutlastAgent(t *testing.T) {
 		if got := s.on("node1", "shoal", "ps", "-q", "-f", "state=running").out; len(strings.Fields(got)) != 5 {
 			return fmt.Errorf("running: %q", got)
 		}
-		return nil
-	})
-	begin("create", "", words("shoal svc create -q --name late --replicas 2 -- sh -c 'sleep 3; exec sleep 600'")...)
-	time.Sleep(time.Second)
-	if err := s.KillAgent("node1"); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(4 * time.Second) // short ends meanwhile
-	if err := s.Start(t.Context(), "node1"); err != nil {
-		t.Fatal(err)
-	}
-	s.eventually(slow(40*time.Second), func() error {
-		if r := s.on("node1", "shoal", "svc", "ls", "-q"); len(strings.Fields(r.out)) != 2 {
-			return fmt.Errorf("services: %q %s", r.out, r.err)
+		if b, _ := os.ReadFile(heard); len(b) == 0 {
+			return errors.New("svc logs -f has shown nothing")
+		}
+		if r := s.on("node1", "pgrep", "-cx", "--ns", base, "--nslist", "net", "sleep"); r.out != "2\n" {
+			return fmt.Errorf("exec has not begun: %+v", r)
 		}
 		return nil
 	})
+	short := s.task("short").Status.PID
+	begin("create", "", words("shoal svc create -q --name late --replicas 2 -- sh -c 'sleep 3; exec sleep 600'")...)
+	awaitServices := func() {
+		s.eventually(slow(40*time.Second), func() error {
+			if r := s.on("node1", "shoal", "svc", "ls", "-q"); len(strings.Fields(r.out)) != 2 {
+				return fmt.Errorf("services: %q %s", r.out, r.err)
+			}
+			return nil
+		})
+	}
+	awaitServices()
+	if err := s.KillAgent("node1"); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(killed, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.eventually(slow(20*time.Second), func() error {
+		if syscall.Kill(short, 0) == nil {
+			return errors.New("the program of short has not ended")
+		}
+		return nil
+	})
+	if err := s.Start(t.Context(), "node1"); err != nil {
+		t.Fatal(err)
+	}
+	awaitServices()
 	// And one that stalls on both nodes at once.
 	var pids []int
 	for _, n := range s.Nodes() {
 		pids = append(pids, n.PID)
 		_ = syscall.Kill(n.PID, syscall.SIGSTOP)
 	}
-	time.Sleep(8 * time.Second)
+	time.Sleep(8 * time.Second) // the stall
 	for _, p := range pids {
 		_ = syscall.Kill(p, syscall.SIGCONT)
 	}
