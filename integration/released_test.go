@@ -19,7 +19,13 @@ import (
 // released command line goes on to work with it: the same commands, fields and statuses.
 func TestReleased(t *testing.T) {
 	t.Parallel()
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.Released, "shoal", "")
+	for _, commit := range []string{versionstest.Released, versionstest.LastReleased} {
+		t.Run(commit, func(t *testing.T) { fromRelease(t, commit) })
+	}
+}
+
+func fromRelease(t *testing.T, commit string) {
+	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, commit, "shoal", "")
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	s = own(t, "rel", lab.Options{Nodes: 1, Binary: s.Binary})

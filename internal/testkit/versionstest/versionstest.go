@@ -28,9 +28,13 @@ var Levels = []string{
 // work with it in one cluster.
 const FirstLevel = "40a744c"
 
-// Released is the commit of the newest build that users have: their programs, scripts and
-// data go on to work.
-const Released = "de22702"
+// Released and LastReleased are the commits of the oldest and the newest build that users have: their programs,
+// scripts and data go on to work. LastReleased has the feature level LastReleasedLevel.
+const (
+	Released          = "de22702"
+	LastReleased      = "8d87fee"
+	LastReleasedLevel = 12
+)
 
 // Oldest returns a program of FirstLevel. See Build.
 func Oldest(t testing.TB, repo, name, source string) string {

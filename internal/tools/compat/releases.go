@@ -15,6 +15,7 @@ type release struct {
 }
 
 var releases = []release{
+	{"8d87fee", nil},
 	{"8c66c49", []string{
 		"control/state.Level: value changed from 7 to ",
 	}},
