@@ -15,7 +15,9 @@ import (
 // TestDamagedFiles: whatever became of what a node's gossip keeps on disk while it
 // was down, the node takes part again, and the others hold what it says now, not
 // what it said before.
-func TestDamagedFiles(t *testing.T) {
+func TestDamagedFiles(t *testing.T) { inVirtualTime(t, testDamagedFiles) }
+
+func testDamagedFiles(t *testing.T) {
 	const readOnly = "gone, and the disk read-only"
 	damages := []struct {
 		name string
@@ -91,7 +93,9 @@ func TestDamagedFiles(t *testing.T) {
 
 // TestHostileNumbers: no number that another says of a node's record keeps that
 // node's own word from the others for good.
-func TestHostileNumbers(t *testing.T) {
+func TestHostileNumbers(t *testing.T) { inVirtualTime(t, testHostileNumbers) }
+
+func testHostileNumbers(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	n := 0

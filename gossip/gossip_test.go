@@ -126,7 +126,9 @@ func testLossAndReorder(t *testing.T) {
 	c.eventually(20*time.Second, "agreed after the loss", c.agreed)
 }
 
-func TestBigTable(t *testing.T) {
+func TestBigTable(t *testing.T) { inVirtualTime(t, testBigTable) }
+
+func testBigTable(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	var eps []spec.Endpoint
@@ -191,6 +193,10 @@ func testHealAfterMemberlistForgot(t *testing.T) {
 }
 
 func TestSuspectIsFastAndKeepsEndpoints(t *testing.T) {
+	inVirtualTime(t, testSuspectIsFastAndKeepsEndpoints)
+}
+
+func testSuspectIsFastAndKeepsEndpoints(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.net.Partition(addrs(4))
@@ -423,6 +429,10 @@ func testAMachineThatMissesALook(t *testing.T) {
 }
 
 func TestRestartKeepsEndpointsUntilItSpeaks(t *testing.T) {
+	inVirtualTime(t, testRestartKeepsEndpointsUntilItSpeaks)
+}
+
+func testRestartKeepsEndpointsUntilItSpeaks(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.kill(3)
@@ -450,7 +460,9 @@ func TestRestartKeepsEndpointsUntilItSpeaks(t *testing.T) {
 	c.eventually(10*time.Second, "emptied", c.agreed)
 }
 
-func TestEpochLost(t *testing.T) {
+func TestEpochLost(t *testing.T) { inVirtualTime(t, testEpochLost) }
+
+func testEpochLost(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	for i := range 3 {
@@ -517,7 +529,9 @@ func testMetadataLost(t *testing.T) {
 
 // The disk was lost and the new process happens to be at the same epoch and
 // sequence, with other content.
-func TestEpochLostSamePlace(t *testing.T) {
+func TestEpochLostSamePlace(t *testing.T) { inVirtualTime(t, testEpochLostSamePlace) }
+
+func testEpochLostSamePlace(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	c.kill(2)
@@ -530,7 +544,9 @@ func TestEpochLostSamePlace(t *testing.T) {
 
 // The disk was lost, and the new process is past where the one before was, at the same
 // epoch: what takes a reader from there to here does not lead there from what he has.
-func TestEpochLostAndOvertaken(t *testing.T) {
+func TestEpochLostAndOvertaken(t *testing.T) { inVirtualTime(t, testEpochLostAndOvertaken) }
+
+func testEpochLostAndOvertaken(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	c.kill(2)
@@ -575,7 +591,9 @@ func testAddressChange(t *testing.T) {
 	t.Logf("after %s", d)
 }
 
-func TestLeave(t *testing.T) {
+func TestLeave(t *testing.T) { inVirtualTime(t, testLeave) }
+
+func testLeave(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	n := c.node(4)
@@ -647,7 +665,9 @@ func testForgetOneThatStillTalks(t *testing.T) {
 	c.eventually(20*time.Second, "back with a higher epoch", c.agreed)
 }
 
-func TestBarrier(t *testing.T) {
+func TestBarrier(t *testing.T) { inVirtualTime(t, testBarrier) }
+
+func testBarrier(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(5)
 	n := c.node(1)
@@ -703,7 +723,9 @@ func TestBarrier(t *testing.T) {
 	t.Logf("set and acknowledged by 3: median %s, worst %s", all[15], all[29])
 }
 
-func TestBarrierAgainstLoss(t *testing.T) {
+func TestBarrierAgainstLoss(t *testing.T) { inVirtualTime(t, testBarrierAgainstLoss) }
+
+func testBarrierAgainstLoss(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(4)
 	c.net.SetLoss(0.4)
@@ -765,7 +787,9 @@ func testBarrierUnderChurn(t *testing.T) {
 	c.eventually(10*time.Second, "agreed", c.agreed)
 }
 
-func TestBarrierAlone(t *testing.T) {
+func TestBarrierAlone(t *testing.T) { inVirtualTime(t, testBarrierAlone) }
+
+func testBarrierAlone(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	n := c.start(1)
 	n.put(1)
@@ -815,7 +839,9 @@ func testSynced(t *testing.T) {
 	})
 }
 
-func TestOtherClusterIsNotHeard(t *testing.T) {
+func TestOtherClusterIsNotHeard(t *testing.T) { inVirtualTime(t, testOtherClusterIsNotHeard) }
+
+func testOtherClusterIsNotHeard(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(2)
 	tr, err := c.net.Bind(nodeAddr(9))
@@ -849,7 +875,9 @@ func TestOtherClusterIsNotHeard(t *testing.T) {
 }
 
 // Who a node is, the managers say.
-func TestDirectoryNamesTheMembers(t *testing.T) {
+func TestDirectoryNamesTheMembers(t *testing.T) { inVirtualTime(t, testDirectoryNamesTheMembers) }
+
+func testDirectoryNamesTheMembers(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	c.node(2).SetMeta("n2", 42, spec.RoleManager)
@@ -869,6 +897,10 @@ func TestDirectoryNamesTheMembers(t *testing.T) {
 }
 
 func TestSnapshotIsSharedSortedAndImmutable(t *testing.T) {
+	inVirtualTime(t, testSnapshotIsSharedSortedAndImmutable)
+}
+
+func testSnapshotIsSharedSortedAndImmutable(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	n := c.node(1)
@@ -899,6 +931,10 @@ func TestSnapshotIsSharedSortedAndImmutable(t *testing.T) {
 }
 
 func TestRejectedEndpointDoesNotStopOthers(t *testing.T) {
+	inVirtualTime(t, testRejectedEndpointDoesNotStopOthers)
+}
+
+func testRejectedEndpointDoesNotStopOthers(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	n := c.start(1)
 	bad := endpoint(1, 1, spec.EndpointActive)
@@ -910,6 +946,10 @@ func TestRejectedEndpointDoesNotStopOthers(t *testing.T) {
 }
 
 func TestMalformedIsCountedAndDropped(t *testing.T) {
+	inVirtualTime(t, testMalformedIsCountedAndDropped)
+}
+
+func testMalformedIsCountedAndDropped(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(2)
 	d := &delegate{c.node(1).Gossip}
@@ -1032,7 +1072,9 @@ func testMoreThanDirectPeers(t *testing.T) {
 }
 
 // A digest too large for a packet goes as a sum first.
-func TestDigestSum(t *testing.T) {
+func TestDigestSum(t *testing.T) { inVirtualTime(t, testDigestSum) }
+
+func testDigestSum(t *testing.T) {
 	c := newCluster(t, Tuning{UDPSize: 450, DirectPeers: 1, GossipInterval: time.Hour, PushPullInterval: time.Hour, DigestInterval: 100 * time.Millisecond})
 	for i := 1; i <= 8; i++ {
 		c.start(i, addrs(1)...).put(1, 2)
@@ -1048,7 +1090,9 @@ func TestDigestSum(t *testing.T) {
 	}
 }
 
-func TestRunTwiceAndClose(t *testing.T) {
+func TestRunTwiceAndClose(t *testing.T) { inVirtualTime(t, testRunTwiceAndClose) }
+
+func testRunTwiceAndClose(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	n := c.start(1)
 	c.eventually(time.Second, "runs", c.agreed)

@@ -94,7 +94,9 @@ func TestRecall(t *testing.T) {
 }
 
 // TestRecallIsOverruled: what the disk has counts for nothing beside what was heard.
-func TestRecallIsOverruled(t *testing.T) {
+func TestRecallIsOverruled(t *testing.T) { inVirtualTime(t, testRecallIsOverruled) }
+
+func testRecallIsOverruled(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.present = func(context.Context, netip.AddrPort) bool { return true }
 	c.grow(3)
@@ -112,7 +114,9 @@ func TestRecallIsOverruled(t *testing.T) {
 
 // TestDamagedRecords: a file that is damaged, or says what its nodes never signed, is of
 // no use, and does no harm.
-func TestDamagedRecords(t *testing.T) {
+func TestDamagedRecords(t *testing.T) { inVirtualTime(t, testDamagedRecords) }
+
+func testDamagedRecords(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.present = func(context.Context, netip.AddrPort) bool { return true }
 	c.allAway()

@@ -46,7 +46,9 @@ func ringOf(use uint32, ids ...uint32) Keyring {
 
 // The three steps of a change of keys, each taken by one node after the other:
 // nobody misses anything. Who is not told is out.
-func TestKeysAreChangedUnderWay(t *testing.T) {
+func TestKeysAreChangedUnderWay(t *testing.T) { inVirtualTime(t, testKeysAreChangedUnderWay) }
+
+func testKeysAreChangedUnderWay(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.ring = ringOf(1, 1)
 	c.grow(4)
@@ -99,7 +101,9 @@ func TestKeysAreChangedUnderWay(t *testing.T) {
 
 // A node that the managers remove is out at once, with its endpoints; if they
 // take it back, so is what it says.
-func TestRemovedIsOutAtOnce(t *testing.T) {
+func TestRemovedIsOutAtOnce(t *testing.T) { inVirtualTime(t, testRemovedIsOutAtOnce) }
+
+func testRemovedIsOutAtOnce(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	c.unassign(3)
@@ -121,7 +125,9 @@ func TestRemovedIsOutAtOnce(t *testing.T) {
 }
 
 // The managers may tell of a node after it speaks: nothing is lost.
-func TestLateDirectory(t *testing.T) {
+func TestLateDirectory(t *testing.T) { inVirtualTime(t, testLateDirectory) }
+
+func testLateDirectory(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	old := c.directory()
@@ -143,7 +149,9 @@ func TestLateDirectory(t *testing.T) {
 
 // A node's certificate gets another key. Whichever comes first, the managers'
 // word of it or what is signed with it, its endpoints are never lost.
-func TestKeyOfANodeChanges(t *testing.T) {
+func TestKeyOfANodeChanges(t *testing.T) { inVirtualTime(t, testKeyOfANodeChanges) }
+
+func testKeyOfANodeChanges(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	for k, first := range []string{"managers", "node", "both known"} {
@@ -187,7 +195,9 @@ func TestKeyOfANodeChanges(t *testing.T) {
 
 // An epoch on disk that nobody would take is not used, and one that the others
 // hold, taken to the bound by who has the key, is outgrown.
-func TestBadEpochHeals(t *testing.T) {
+func TestBadEpochHeals(t *testing.T) { inVirtualTime(t, testBadEpochHeals) }
+
+func testBadEpochHeals(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(2)
 	a := c.attacker(t, 3)

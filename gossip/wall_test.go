@@ -162,6 +162,10 @@ func (n *node) refused(r reason) uint64 { return n.wall.refused[r].Load() }
 // Whatever somebody at a node's address, with that node's keys, says of others:
 // nobody believes it, and everybody serves on.
 func TestWithANodesKeysNobodySpeaksForAnother(t *testing.T) {
+	inVirtualTime(t, testWithANodesKeysNobodySpeaksForAnother)
+}
+
+func testWithANodesKeysNobodySpeaksForAnother(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	a := c.attacker(t, 9)
@@ -310,7 +314,9 @@ func testFalseAccusationsDoNotMatter(t *testing.T) {
 }
 
 // Who is driven through incarnations vouches for more, and is heard on.
-func TestIncarnationsAreOutgrown(t *testing.T) {
+func TestIncarnationsAreOutgrown(t *testing.T) { inVirtualTime(t, testIncarnationsAreOutgrown) }
+
+func testIncarnationsAreOutgrown(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(3)
 	a := c.attacker(t, 9)
@@ -348,7 +354,9 @@ func (n *node) bound() uint32 {
 
 // Recorded packets, sent again, and what has no key or is not from a node's
 // address.
-func TestReplaysAndStrangers(t *testing.T) {
+func TestReplaysAndStrangers(t *testing.T) { inVirtualTime(t, testReplaysAndStrangers) }
+
+func testReplaysAndStrangers(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(2)
 	a := c.attacker(t, 9)
@@ -406,7 +414,9 @@ func TestBudget(t *testing.T) {
 }
 
 // Streams that say nothing, little, or very much.
-func TestStreamsAreBounded(t *testing.T) {
+func TestStreamsAreBounded(t *testing.T) { inVirtualTime(t, testStreamsAreBounded) }
+
+func testStreamsAreBounded(t *testing.T) {
 	c := newCluster(t, Tuning{})
 	c.grow(2)
 	a := c.attacker(t, 9)
