@@ -3,9 +3,8 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
-GO_SOURCES := $(shell find . -name '*.go' -not -path './bin/*') $(wildcard ui/dist/*) go.mod go.sum
 
-.PHONY: test-all test-lint test-compat test-unit-long test-vm-long
+.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
@@ -13,13 +12,14 @@ help: ## show this
 
 build: bin/shoal bin/whoami bin/load ## build bin/shoal and the demo's tools
 
-bin/shoal: $(GO_SOURCES)
+# Go knows best whether a program is up to date: it also sees removed and embedded files.
+bin/shoal: FORCE
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $@ ./cmd/shoal
 
-bin/race/shoal: $(GO_SOURCES)
-	go build -race -ldflags '$(LDFLAGS)' -o $@ ./cmd/shoal
+bin/race/shoal: FORCE
+	go build -race -trimpath -ldflags '$(LDFLAGS)' -o $@ ./cmd/shoal
 
-bin/whoami bin/load: bin/%: $(GO_SOURCES)
+bin/whoami bin/load: bin/%: FORCE
 	CGO_ENABLED=0 go build -trimpath -o $@ ./internal/tools/$*
 
 demo: build ## three nodes, a service, faults: what Shoal does, in a minute
@@ -39,7 +39,10 @@ kind: build deb ## three nodes in containers, and the demo on them
 setup: ## install the Debian packages that are missing
 	@scripts/setup
 
-test: ## a short test of each feature: end to end, unit, virtual machine; one summary
+check: ## gofmt, vet, the unit tests that a change can affect, and the scenarios; no lab, no guest
+	@scripts/test check
+
+test: ## a short test of each feature: scenarios, end to end, unit, virtual machine; one summary
 	@scripts/test
 
 test-all: ## every suite; fails if a test ran in none
@@ -59,6 +62,15 @@ test-unit: ## packages' own tests, with -race; real-kernel ones need root
 
 test-unit-long: ## the same with the slow ones
 	@scripts/test unit-long
+
+test-scenarios: ## the real commands at agents in one process: scenario files, and generated days with fixed seeds
+	@scripts/test scenarios
+
+test-days: ## generated days with a new seed, also on a lab (SHOAL_SEED=7 SHOAL_DAYS_MINUTES=30)
+	@scripts/test days
+
+test-fuzz: ## every fuzz target with new inputs (FUZZTIME=10m for each)
+	@scripts/test fuzz:$(FUZZTIME)
 
 test-e2e: ## the built binary on several nodes
 	@scripts/test e2e

@@ -1,7 +1,29 @@
-# The suites of scripts/test, which has the functions plain, sum, check, beside and finish, and lists
-# the chosen suites in $suites.
-# A suite records its results by sum or check. It returns another status than 0 if it couldn't run its tests.
+# The suites of scripts/test, which defines the functions that run commands and record their results.
+# A suite records its results by tests or check. It returns another status than 0 if it couldn't run its tests.
 # shellcheck shell=bash
+
+# "make check". Go's cache of results chooses the unit tests: it runs a package's tests again if their code, or a file
+# or variable that they read, has changed since they passed. So it doesn't matter what git has of a change.
+suite_check() {
+  beside suite_scenarios
+  check gofmt formatted
+  plain compile compile_units || return
+  beside check vet plain go vet ./...
+  plain units unit -short
+}
+
+# "make test". End-to-end tests mostly wait, so the other suites run beside them.
+suite_short() {
+  scripts/setup vm || return
+  beside suite_scenarios
+  build_e2e && compile compile_units -race || return
+  finish 1
+  beside beside_e2e
+  suite_e2e
+  finish
+}
+
+beside_e2e() { suite_unit && suite_vm || check short false; }
 
 # --- Checks of the source. Each runs beside the suites that follow, in the time that those leave.
 
@@ -11,7 +33,7 @@ vet() {
   check vet plain nice -n 19 go vet ./...
   check typescript nice -n 19 npm --prefix ui/web run --silent check
 }
-formatted() { ! git ls-files '*.go' | grep -v '\.pb\.go$' | xargs gofmt -l | grep .; }
+formatted() { ! grep . <(git ls-files -co --exclude-standard '*.go' ':!*.pb.go' | xargs gofmt -l); }
 
 suite_lint() { beside in_turn lint; }
 lint() {
@@ -24,93 +46,141 @@ suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat che
 # in_turn COMMAND... runs one check at a time. Side by side they would compile the same packages.
 in_turn() { { flock 9 && "$@"; } 9>"$work/turn"; }
 
+# --- Tests with agents in the test's process. Go's cache doesn't see the shoal that they start.
+
+suite_scenarios() { plain uncached tests scenarios go_test "$(go list ./integration/... | grep -E '/(scenarios|days)$')" . -skip "$slow_days"; }
+
+suite_days() { want='TestNewDays TestDaysInLab' slow plain tests days go_test ./integration/days "$slow_days" -timeout 3h; }
+slow_days='^Test(NewDays|DaysInLab)$'
+
 # --- Tests on this machine's kernel
 
-suite_unit() {
-  finish # else packages would be compiled twice
-  units unit -short
-}
+suite_unit() { compile compile_units -race && units unit -race -short; }
 
 # With the slow tests, and with five times as many cases in property tests.
-suite_unit-long() { SHOAL_TEST_LONG=1 units unit-long; }
+suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 
 units() { # LABEL [FLAG...]
   # Those that take longest go first, else the last of them runs alone at the end.
-  local first='/(runtime/process|gossip|control|fastpath/tc|ingress/nft)$' all
-  all=$(go list ./... | grep -v '/integration$') || return
-  go test -json -vet=off -race -p 4 -timeout 20m "${@:2}" $(grep -E "$first" <<<"$all") $(grep -Ev "$first" <<<"$all") 2>&1 |
-    sum "$1" || failed=1
+  local first='^\./(runtime/process|gossip|control|fastpath/tc|ingress/nft)$' all blind
+  # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
+  blind=$(unit_packages | while read -r dir; do
+    ! grep -qE '"(go|git)", |x/tools/go/packages"' "$dir"/*.go || echo "$dir"
+  done)
+  all=$(unit_packages | grep -vxF "$blind") || return
+  beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
+  tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
+  finish 1
 }
+
+unit_packages() {
+  go list -f '{{if or .TestGoFiles .XTestGoFiles}}.{{slice .ImportPath (len .Module.Path)}}{{end}}' ./... |
+    grep -Evx '\./integration(/scenarios|/days)?'
+}
+
+compile_units() { go list "$@" -test -export $(unit_packages) >/dev/null; }
+
+go_test() { go test -json -vet=off -timeout 20m -run "$2" "${@:3}" $1; } # PACKAGES PATTERN [FLAG...]
+
+# Each fuzz target tries new inputs. fuzz:10m gives each ten minutes, and fuzz:500x gives it 500 inputs.
+suite_fuzz() { slow plain fuzz "${1:-5000x}"; }
+fuzz() {
+  local target
+  for target in $(git grep --untracked -oE '^func Fuzz\w+' '*_test.go' | sed 's/func //'); do
+    want=${target#*:} tests fuzz go_fuzz "./${target%/*}" "^${target#*:}\$" "$1"
+  done
+}
+go_fuzz() { GODEBUG=fuzzseed=$SHOAL_SEED go_test "$1" "$2" -fuzz "$2" -fuzztime "$3" -fuzzminimizetime 100x; }
 
 # Three tests at a time: those that share a lab one after the other, and two with labs of their own beside them.
 suite_e2e() {
   build_e2e || return
   local own
-  own=$(tests_calling 't.Parallel()' | paste -sd'|')
-  [[ $suites != *" e2e unit "* ]] || beside compile_units
-  beside e2e e2e -test.run "^($own)\$" -test.parallel 2
-  e2e e2e -test.skip "^($own)\$" -test.parallel 1
+  own="^($(tests_calling 't.Parallel()' integration/*_test.go | paste -sd'|'))\$"
+  beside e2e e2e "$own" -test.parallel 2
+  e2e e2e . -test.skip "$own" -test.parallel 1
   finish 1
 }
 
-# Uses the time in which end-to-end tests wait.
-compile_units() { nice -n 19 go list -race -test -export ./... >/dev/null; }
+# The files of integration, by the topic of their long tests. The topic "other" has all other files.
+declare -A topics=(
+  [addresses]='bird egress holder'
+  [attached]='cni engine engineprune podman'
+  [containers]='container examples image inside isolation outlive ownnet registry volume volumemove'
+  [data]='data dataunpinned'
+  [docker]='differential docker dockernode dockerterminal'
+  [faults]='calm chaos files large service'
+  [network]='attack causes compare fastpath firewalladvice flood sockets'
+  [routes]='canary proxy routecerts'
+)
 
-# End-to-end tests that call long. long:2/4 runs the second of four parts.
+# topic_of FILE prints the topic of a file of integration.
+topic_of() {
+  local topic name=${1##*/}
+  for topic in "${!topics[@]}"; do
+    [[ " ${topics[$topic]} " != *" ${name%_test.go} "* ]] || { echo "$topic"; return; }
+  done
+  echo other
+}
+
+# End-to-end tests that call long. long:routes runs one topic, and long:2/4 the second of four parts.
 suite_long() {
-  build_e2e || return
-  local part=${1:-1/1} tests
-  [[ $part =~ ^[1-9]/[1-9]$ ]] || { echo "test: long:$part: name a part like long:2/4" >&2; return 1; }
-  tests=$(tests_calling 'long(t)' | awk -v k="${part%/*}" -v n="${part#*/}" '(NR - 1) % n == k - 1' | paste -sd'|')
-  SHOAL_TEST_LONG=1 e2e long -test.run "^($tests)\$"
+  local part=${1:-1/1} names file
+  if [[ $part =~ ^[1-9]/[1-9]$ ]]; then
+    names=$(tests_calling 'long(t)' integration/*_test.go | awk -v k="${part%/*}" -v n="${part#*/}" '(NR - 1) % n == k - 1')
+  else
+    names=$(for file in integration/*_test.go; do [ "$(topic_of "$file")" != "$part" ] || tests_calling 'long(t)' "$file"; done)
+  fi
+  [ -n "$names" ] || { echo "test: long:$part has no tests: name a part like 2/4, or one of ${!topics[*]} other" >&2; return 1; }
+  build_e2e && slow e2e long "^($(paste -sd'|' <<<"$names"))\$"
 }
 
 # The tests of databases on volumes, with many rounds. data:5 runs five.
-suite_data() {
-  build_e2e || return
-  SHOAL_TEST_LONG=1 SHOAL_DATA_ROUNDS=${1:-${SHOAL_DATA_ROUNDS:-50}} e2e data -test.run '^TestData'
-}
+suite_data() { build_e2e && SHOAL_DATA_ROUNDS=${1:-${SHOAL_DATA_ROUNDS:-50}} slow e2e data '^TestData'; }
 
 # Docker's newest command line, Compose, nerdctl and Traefik's provider, with what Debian has of other clients.
 suite_clients() {
   scripts/setup clients && build_e2e && build_docker &&
-    plain go build -C integration/clients -o "$PWD/bin/clients/traefik" ./traefik &&
-    plain go build -C integration/nerdctl -o "$PWD/bin/clients/nerdctl" github.com/containerd/nerdctl/v2/cmd/nerdctl || return
+    plain compile go build -C integration/clients -o "$PWD/bin/clients/traefik" ./traefik &&
+    plain compile go build -C integration/nerdctl -o "$PWD/bin/clients/nerdctl" github.com/containerd/nerdctl/v2/cmd/nerdctl || return
   # Debian has only Compose 1. Without a newer one, TestCompose is skipped.
   [ -e bin/clients/conda/bin/docker-compose ] || ! command -v micromamba >/dev/null ||
     micromamba create -q -y -p "$PWD/bin/clients/conda" -c conda-forge docker-compose >/dev/null
-  PATH=$PWD/bin/clients:$PATH SHOAL_TEST_LONG=1 SHOAL_CLIENTS=$PWD/bin/clients \
-    e2e clients -test.run '^Test(DockerCommand|Clients|Compose|Ansible|LikeSwarm|Nerdctl)$'
+  PATH=$PWD/bin/clients:$PATH SHOAL_CLIENTS=$PWD/bin/clients \
+    slow e2e clients '^Test(DockerCommand|Clients|Compose|Ansible|LikeSwarm|Nerdctl)$'
 }
 
 # The command for Windows, under Wine.
 suite_windows() {
-  scripts/setup windows && build_e2e && GOOS=windows GOARCH=amd64 plain go build -o "$work/shoal.exe" ./cmd/shoal || return
-  SHOAL_WINDOWS=$work/shoal.exe e2e windows -test.run '^TestWindows$'
+  scripts/setup windows && build_e2e && GOOS=windows GOARCH=amd64 plain compile go build -o "$work/shoal.exe" ./cmd/shoal || return
+  SHOAL_WINDOWS=$work/shoal.exe e2e windows '^TestWindows$'
 }
 
 # Records anew what a swarm of Debian's dockerd answers: see integration/testdata/swarm. It is no part of "all".
 suite_swarm() {
   scripts/setup clients swarm && build_docker || return
   PATH=$PWD/bin/clients:$PATH scripts/with-swarm go test -json -count 1 -timeout 30m -run '^TestLikeSwarm$' ./integration 2>&1 |
-    sum swarm || failed=1
+    record -label swarm || failed=1
 }
 
 build_docker() {
-  plain go build -C integration/clients -gcflags=github.com/docker/cli/cmd/docker=-lang=go1.26 \
+  plain compile go build -C integration/clients -gcflags=github.com/docker/cli/cmd/docker=-lang=go1.26 \
     -o "$PWD/bin/clients/docker" github.com/docker/cli/cmd/docker
 }
 
-build_e2e() { make -s bin/race/shoal && go test -c -vet=off -race -o "$work/e2e.test" ./integration; }
-
-e2e() { # LABEL FLAG...
-  (cd integration && go tool test2json -p integration -t "$work/e2e.test" -test.v=test2json -test.timeout 3h "${@:2}" 2>&1) |
-    sum "$1" || failed=1
+build_e2e() {
+  [ -e "$work/e2e.test" ] ||
+    { compile make -s bin/race/shoal && compile go test -c -vet=off -race -ldflags=-w -o "$work/e2e.test" ./integration; }
 }
 
-# tests_calling CALL prints the end-to-end tests that make this call at their top level.
+e2e() { tests "$1" e2e_test ./integration "${@:2}"; } # LABEL PATTERN [FLAG...]
+e2e_test() {
+  (cd "$1" && go tool test2json -p integration -t "$work/e2e.test" -test.v=test2json -test.timeout 3h -test.run "${@:2}")
+}
+
+# tests_calling CALL FILE... prints the tests that make this call at their top level.
 tests_calling() {
-  awk -v call=$'\t'"$1" '/^func / { name = $2; sub(/\(.*/, "", name) } $0 == call && name ~ /^Test/ { print name }' integration/*_test.go
+  awk -v call=$'\t'"$1" '/^func / { name = $2; sub(/\(.*/, "", name) } $0 == call && name ~ /^Test/ { print name }' "${@:2}"
 }
 
 # --- Tests in QEMU guests, for what this machine's kernel may lack: IPVS, SCTP, WireGuard, NFS and AppArmor.
@@ -128,29 +198,44 @@ suite_vm() {
     'overlay/vxlan:TestEncrypted'
 }
 
+# vm-long:cluster runs the tests of clusters with IPVS, and vm-long:rest the others.
 suite_vm-long() {
-  SHOAL_TEST_LONG=1 guests vm-long \
-    'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests TestEncryptedNetwork TestCanaryIPVS' \
-    -- \
-    'integration:TestLimits TestContainersInGuest' \
-    'vip/ipvs' \
-    "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$" \
-    'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$'
+  local part
+  for part in ${1:-cluster rest}; do case $part in
+    cluster)
+      slow guests vm-long \
+        'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests' \
+        -- \
+        'integration:TestEncryptedNetwork TestCanaryIPVS';;
+    rest)
+      slow guests vm-long \
+        'integration:TestLimits TestContainersInGuest' \
+        'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$' \
+        -- \
+        'vip/ipvs' \
+        "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$";;
+    *) echo "test: unknown part vm-long:$part: use cluster or rest" >&2; false;;
+  esac || return; done
 }
 ingress_tests='TestIngress TestSamePort TestBulk TestEnds TestLocalAndHost TestNoBackend'
 ingress_tests+=' TestFloatingPorts TestHandover TestEgress'
 
-# The data path on Debian's kernels, over virtio-net: see docs/vms.md. kernels:6.12 runs one kernel.
+# The data path on Debian's kernels, over virtio-net: see docs/vms.md. kernels:6.12 runs one kernel. kernels:6.12/cluster
+# runs only its end-to-end tests, and kernels:6.12/rest the others.
 suite_kernels() {
-  local kernel machine minutes=60
-  for kernel in ${1:-${KERNELS:-6.1 6.12}}; do
-    machine=(--kernel "$kernel" --cables 4 --steady)
-    # TestFullConntrack changes a limit of its machine, and so comes last.
-    SHOAL_TEST_LONG=1 guests "kernel-$kernel" \
-      'integration:TestDefaults' 'integration:TestFastPathChangesOnlySpeed' 'vip/ipvs' 'integration:TestFullConntrack' \
-      -- \
-      'fastpath/tc' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted' "ingress/nft:$ingress_tests:^ipvs\$" ||
-      return
+  local kernels parts kernel part machine minutes=60
+  IFS=/ read -r kernels parts <<<"${1:-${KERNELS:-6.1 6.12}}"
+  for kernel in $kernels; do
+    machine=(--kernel "$kernel" --cables 4)
+    for part in ${parts:-cluster rest}; do case $part in
+      cluster) # TestFullConntrack changes a limit of its machine, and so comes last.
+        slow guests "kernel-$kernel" \
+          'integration:TestDefaults' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
+      rest)
+        slow guests "kernel-$kernel" 'fastpath/tc' -- \
+          'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted' "ingress/nft:$ingress_tests:^ipvs\$";;
+      *) echo "test: unknown part kernels:$kernel/$part: use cluster or rest" >&2; false;;
+    esac || return; done
   done
 }
 
@@ -163,8 +248,9 @@ guests() {
   for job; do
     job=${job%%:*}
     [ "$job" = -- ] || [ -e "$work/${job//\//-}.guest" ] ||
-      plain go test -c -vet=off -o "$work/${job//\//-}.guest" "./$job" || return
+      plain compile go test -c -vet=off -ldflags=-w -o "$work/${job//\//-}.guest" "./$job" || return
   done
+  finish # no linter runs beside a guest
   vm/run "${machine[@]}" -- true >/dev/null || return # fetches the kernel once
   while [ "$1" != -- ]; do first+=("$1"); shift; done
   beside guest "$label" "${first[@]}"
@@ -174,36 +260,47 @@ guests() {
 
 # guest LABEL JOB... boots one guest, which runs the jobs one after the other.
 guest() {
-  local label=$1 limit=${minutes:-25} out script='' n=0 job dir tests subtests flag
+  local label=$1 out n=0 job dir names rest
   shift
   out=$(mktemp -d "$work/guest.XXXXXX")
+  boot "$@" | awk -v dir="$out" 'BEGIN { n = 1 } /^vm-job [0-9]+$/ { n = $2; next } { print >(dir "/" n) }'
   for job; do
-    IFS=: read -r dir tests subtests flag <<<"$job"
+    IFS=: read -r dir names rest <<<"$job"
+    touch "$out/$((++n))" # the guest may have ended before the job
+    want=$names tests "$label" guest_test "./$dir" '' "$out/$n" "$rest"
+  done
+}
+
+# guest_test DIRECTORY PATTERN OUTPUT SUBTESTS[:FLAG] converts a job's output. With a pattern, it runs those tests in a
+# new guest instead.
+guest_test() {
+  if [ -z "$2" ]; then cat "$3"; else boot "${1#./}:$2:$4"; fi | go tool test2json -t -p "${1#./}"
+}
+
+# boot JOB... prints the output of a guest. Its clock counts instructions, so no test judges this machine's speed or load.
+boot() {
+  local limit=${minutes:-25} script='' n=0 job dir names subtests flag
+  for job; do
+    IFS=: read -r dir names subtests flag <<<"$job"
     n=$((n + 1))
     script+=$(printf 'echo; echo vm-job %d; cd %q && %q -test.v=test2json -test.timeout %dm -test.run %q %s; ' $n \
-      "$PWD/$dir" "$work/${dir//\//-}.guest" "$limit" "${tests:+^(${tests// /|})\$}${subtests:+/$subtests}" "$flag")
+      "$PWD/$dir" "$work/${dir//\//-}.guest" "$limit" "${names:+^(${names// /|})\$}${subtests:+/$subtests}" "$flag")
   done
-  vm/run "${machine[@]}" --timeout $((60 * limit + 60)) -- env SHOAL_TEST_STRICT=1 SHOAL_TEST_VM=1 SHOAL_BIN="$SHOAL_BIN" \
-    SHOAL_TEST_LONG="${SHOAL_TEST_LONG:-}" bash -c "$script" 2>&1 |
-    awk -v dir="$out" 'BEGIN { n = 1 } /^vm-job [0-9]+$/ { n = $2; next } { print >(dir "/" n) }'
-  n=0
-  for job; do
-    IFS=: read -r dir tests _ <<<"$job"
-    touch "$out/$((++n))" # the guest may have ended before the job
-    go tool test2json -t -p "$dir" <"$out/$n" | sum "$label" $tests || failed=1
-  done
+  vm/run "${machine[@]}" --steady --timeout $((60 * limit + 60)) -- env SHOAL_TEST_STRICT=1 SHOAL_TEST_VM=1 \
+    SHOAL_BIN="$SHOAL_BIN" SHOAL_TEST_LONG="${SHOAL_TEST_LONG:-}" SHOAL_SEED="${SHOAL_SEED:-}" RAPID_SEED="$RAPID_SEED" \
+    bash -c "$script" 2>&1
 }
 
 # --- What Shoal is shipped in
 
-suite_package() { scripts/setup package || return; check package scripts/test-package || true; }
-suite_compose() { scripts/setup compose || return; check compose scripts/test-compose || true; }
-suite_vms() { scripts/setup vm vms || return; check vms scripts/test-vms || true; }
+suite_package() { scripts/setup package || return; check package scripts/test-package; }
+suite_compose() { scripts/setup compose || return; check compose scripts/test-compose; }
+suite_vms() { scripts/setup vm vms || return; finish; check vms scripts/test-vms; }
 
 # The manifest, at a real API server, which takes minutes to build.
 suite_kubernetes() {
   local module=deploy/kubernetes/test bin=$PWD/bin/kubernetes
-  plain go build -C $module -o "$bin/etcd" go.etcd.io/etcd/server/v3 &&
-    plain go build -C $module -o "$bin/" k8s.io/kubernetes/cmd/kube-apiserver || return
-  SHOAL_KUBERNETES=$bin plain go test -C $module -json -count 1 . 2>&1 | sum kubernetes || failed=1
+  plain compile go build -C $module -o "$bin/etcd" go.etcd.io/etcd/server/v3 &&
+    plain compile go build -C $module -o "$bin/" k8s.io/kubernetes/cmd/kube-apiserver || return
+  SHOAL_KUBERNETES=$bin plain go test -C $module -json -count 1 . 2>&1 | record -label kubernetes || failed=1
 }

@@ -1,18 +1,19 @@
-// Testsum reads "go test -json" on standard input. It prints what failed in full, a line for each package, and
-// one for each of the slowest tests. It adds its result to a file, so that several runs end in one summary:
+// Testsum reads "go test -json" on standard input. It prints what failed in full, and a line for each package. It adds
+// its result to a file, so that several runs end in one summary:
 //
-//	go test -json ./... | testsum -results FILE -label unit
+//	go test -json ./... | testsum -results FILE -label unit -again LIST
+//	go test -json -run TEST PACKAGE | testsum -results FILE -label unit -second
 //	testsum -results FILE -label gofmt -status 0
+//	testsum -results FILE -compiling 12
 //	testsum -results FILE -total
 //
-// It exits with 1 when a test or a build failed, or when no test ran. With SHOAL_TEST_STRICT set, a skip that
-// skips.go doesn't list is a failure.
+// With -total it exits with 1 when a test or a build failed, or when no test ran. With SHOAL_TEST_STRICT set, a skip
+// that skips.go doesn't list is a failure.
 package main
 
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -27,12 +28,6 @@ type event struct {
 	Action, Package, Test, Output, ImportPath string
 	Elapsed                                   float64
 }
-
-// slowTest is from how many seconds on a test may be shown as slow, slowest how many are.
-const (
-	slowTest = 10
-	slowest  = 15
-)
 
 // repeated is how many of a failure's first lines the summary repeats. They have the cause, and CI keeps only the end
 // of the output.
@@ -53,23 +48,29 @@ func main() {
 	status := flag.Int("status", -1, "record this exit status of a check, and read nothing")
 	total := flag.Bool("total", false, "print the summary of the file, and read nothing")
 	complete := flag.Bool("complete", false, "with -total: each skipped test must have run in another suite")
+	again := flag.String("again", "", "the file that gets the failed tests to run again")
+	second := flag.Bool("second", false, "this run repeats one failed test, and only labels its failure")
+	compiling := flag.Int("compiling", -1, "record these seconds of compiling, and read nothing")
 	flag.Parse()
 
-	var ok bool
+	ok := true
 	var err error
-	if *total {
+	switch {
+	case *total:
 		var results []byte
 		if results, err = os.ReadFile(*file); err == nil {
 			ok, err = summarize(os.Stdout, bytes.NewReader(results), *complete)
 		}
-	} else {
-		var r run
-		if *status >= 0 {
-			r = check(*label, *status)
-		} else {
-			r = read(os.Stdin, *label, rules{strict: os.Getenv("SHOAL_TEST_STRICT") != "", want: strings.Fields(*want)})
+	case *compiling >= 0:
+		err = appendRun(*file, run{Compiling: *compiling})
+	case *status >= 0:
+		err = appendRun(*file, check(*label, *status))
+	default:
+		r := read(os.Stdin, *label, rules{strict: os.Getenv("SHOAL_TEST_STRICT") != "", want: strings.Fields(*want)})
+		r.Second = *second
+		if err = appendRun(*file, r); err == nil && *again != "" {
+			err = os.WriteFile(*again, []byte(r.toRepeat()), 0o644)
 		}
-		ok, err = r.Failed == 0, appendRun(*file, r)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "testsum:", err)
@@ -90,14 +91,10 @@ func check(label string, status int) run {
 }
 
 func read(in io.Reader, label string, must rules) run {
-	c := run{Label: label}
+	c := run{Label: label, Seconds: map[string]float64{}}
 	out := map[string][]string{}
 	skips := map[string]int{} // by reason
-	type timed struct {
-		name    string
-		elapsed float64
-	}
-	var slow []timed
+	cached := 0               // packages
 	sc := bufio.NewScanner(in)
 	sc.Buffer(make([]byte, 1<<20), 16<<20)
 	failedIn := map[string]bool{}
@@ -123,18 +120,25 @@ func read(in io.Reader, label string, must rules) run {
 		case "pass", "fail", "skip":
 			delete(begun, key)
 			if e.Test == "" {
-				mark := map[string]string{"pass": "ok  ", "fail": "FAIL", "skip": "-   "}[e.Action]
-				fmt.Printf("%s %-5s %6.1fs  %s\n", mark, label, e.Elapsed, e.Package)
+				switch {
+				case strings.Contains(lastMessage(out[key]), "\t(cached)"):
+					cached++
+					prefix := strings.TrimPrefix(key, module)
+					maps.DeleteFunc(c.Seconds, func(test string, _ float64) bool { return strings.HasPrefix(test, prefix) })
+				case e.Action != "skip":
+					mark := map[string]string{"pass": "ok  ", "fail": "FAIL"}[e.Action]
+					fmt.Printf("%s %-5s %6.1fs  %s\n", mark, label, e.Elapsed, e.Package)
+				}
 				if e.Action == "fail" && !failedIn[e.Package] {
 					c.Failed++ // the package itself: a panic, a leak, a time-out
 					fmt.Print(strings.Join(out[key], ""))
 				}
 				continue
 			}
-			if e.Elapsed >= slowTest && !strings.Contains(e.Test, "/") {
-				slow = append(slow, timed{e.Test, e.Elapsed})
-			}
 			test := strings.TrimPrefix(key, module)
+			if e.Elapsed >= 1 && !strings.Contains(e.Test, "/") {
+				c.Seconds[test] = e.Elapsed
+			}
 			if e.Action != "skip" {
 				c.Ran = append(c.Ran, test)
 			}
@@ -145,7 +149,7 @@ func read(in io.Reader, label string, must rules) run {
 				c.Failed++
 				failedIn[e.Package] = true
 				fmt.Printf("\n=== FAILED %s %s\n%s\n", e.Package, e.Test, strings.Join(out[key], ""))
-				c.Failures = append(c.Failures, test+"\n"+strings.Join(out[key][:min(len(out[key]), repeated)], ""))
+				c.Failures = append(c.Failures, failure{test, strings.Join(out[key][:min(len(out[key]), repeated)], "")})
 			case "skip":
 				said := strings.Join(out[key], "")
 				allowed := findAllowed(label, test, said)
@@ -185,9 +189,8 @@ func read(in io.Reader, label string, must rules) run {
 	for _, reason := range slices.Sorted(maps.Keys(skips)) {
 		fmt.Printf("skip %s %4d  %s\n", label, skips[reason], reason)
 	}
-	slices.SortFunc(slow, func(a, b timed) int { return cmp.Compare(b.elapsed, a.elapsed) })
-	for _, t := range slow[:min(len(slow), slowest)] {
-		fmt.Printf("slow %s %6.1fs  %s\n", label, t.elapsed, t.name)
+	if cached > 0 {
+		fmt.Printf("ok   %s: %d packages are unchanged since their tests passed\n", label, cached)
 	}
 	return c
 }

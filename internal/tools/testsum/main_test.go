@@ -115,14 +115,64 @@ func TestEveryTestRunsSomewhere(t *testing.T) {
 	}
 }
 
-func TestSummaryRepeatsFailures(t *testing.T) {
-	results, err := json.Marshal(read(oneTest("p", "TestA", "fail", "the cause"), "unit", rules{}))
+// summaryOf returns the verdict and the text of a summary.
+func summaryOf(t *testing.T, runs ...run) (bool, string) {
+	var results, out bytes.Buffer
+	for _, r := range runs {
+		if err := json.NewEncoder(&results).Encode(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ok, err := summarize(&out, &results, false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out strings.Builder
-	ok, err := summarize(&out, bytes.NewReader(results), false)
-	if ok || err != nil || !strings.Contains(out.String(), "FAILED in unit: p TestA\nthe cause") {
-		t.Errorf("%t, %v: %s", ok, err, &out)
+	return ok, out.String()
+}
+
+func TestSecondRunLabelsAFailure(t *testing.T) {
+	excused["p/q TestExcused"] = "a known cause"
+	defer delete(excused, "p/q TestExcused")
+	for _, c := range []struct {
+		test, second, label string
+		ok                  bool
+	}{
+		{"TestA", "fail", "fails", false},
+		{"TestA", "pass", "unsteady", false},
+		{"TestExcused", "fail", "fails", false},
+		{"TestExcused", "skip", "no second result", false},
+		{"TestExcused", "pass", "unsteady, excused: a known cause", true},
+	} {
+		first := read(io.MultiReader(oneTest("p/q", c.test+"/sub", "fail", "the cause"), oneTest("p/q", c.test, "fail", "")), "unit", rules{})
+		if got := first.toRepeat(); got != "p/q "+c.test+"\n" {
+			t.Errorf("%+v: repeats %q", c, got)
+		}
+		second := read(oneTest("p/q", c.test, c.second, "another cause"), "unit", rules{})
+		second.Second = true
+		ok, out := summaryOf(t, first, second)
+		end := map[bool]string{false: "0 passed, 2 failed, 0 skipped\n", true: "2 passed, 0 failed, 0 skipped\n"}[c.ok]
+		if ok != c.ok || !strings.Contains(out, "FAILED in unit: p/q "+c.test+"/sub ("+c.label+")\nthe cause") || !strings.HasSuffix(out, end) {
+			t.Errorf("%+v: %t: %s", c, ok, out)
+		}
+	}
+}
+
+func TestFewTestsAreExcused(t *testing.T) {
+	if len(excused) > 3 {
+		t.Errorf("%d tests are excused, and 3 may be: mend one first", len(excused))
+	}
+}
+
+func TestSummaryHasTimes(t *testing.T) {
+	events := `{"Action":"pass","Package":"old","Test":"TestCached","Elapsed":99}
+{"Action":"output","Package":"old","Output":"ok  \told\t(cached)\n"}
+{"Action":"pass","Package":"old"}
+`
+	for i := range 30 {
+		events += fmt.Sprintf(`{"Action":"pass","Package":"p","Test":"Test%d","Elapsed":%[1]d}`+"\n", i)
+	}
+	_, out := summaryOf(t, run{Compiling: 50}, read(strings.NewReader(events), "unit", rules{}), run{Compiling: 15})
+	if !strings.HasPrefix(out, "slow   29.0s  unit      p Test29\n") || !strings.Contains(out, "p Test10\ncompiling took 1:05 min\n") {
+		t.Error(out)
 	}
 }

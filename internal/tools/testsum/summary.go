@@ -16,7 +16,12 @@ type run struct {
 	Passed, Failed, Skipped int
 	// Ran has the tests that passed or failed. Deferred has the skipped tests that another suite must run.
 	Ran, Deferred []string
-	Failures      []string // each failed test's name and first lines
+	Failures      []failure
+	Seconds       map[string]float64 // of the tests that took a second or more
+	// Second is set if the run repeats a failed test. It isn't counted.
+	Second bool
+	// Compiling is the time of a build in seconds. Such a run has nothing else.
+	Compiling int
 }
 
 // appendRun adds a run to the file with a single write, so that runs can end at the same time.
@@ -28,26 +33,37 @@ func appendRun(file string, r run) error {
 	return errors.Join(json.NewEncoder(f).Encode(r), f.Close())
 }
 
-// summarize prints the failures, the counts of each label and their sum, and reports whether all is well. With
-// complete, a test that one run has skipped must have run in another.
+// summarize prints the times, the failures, the counts of each label and their sum, and reports whether all is well.
+// With complete, a test that one run has skipped must have run in another.
 func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 	var labels []string
 	sums, ran, deferred := map[string]*run{}, map[string]bool{}, map[string]bool{}
 	var all run
-	var text []byte
+	var runs []run
 	for dec := json.NewDecoder(in); dec.More(); {
 		var r run
 		if err := dec.Decode(&r); err != nil {
 			return false, err
+		}
+		runs = append(runs, r)
+	}
+	text := times(runs)
+	for _, r := range runs {
+		if r.Second || r.Passed+r.Failed+r.Skipped == 0 {
+			continue
+		}
+		for _, f := range r.Failures {
+			label, isExcused := f.judge(r.Label, runs)
+			if isExcused {
+				r.Passed, r.Failed = r.Passed+1, r.Failed-1
+			}
+			text = fmt.Appendf(text, "\n=== FAILED in %s: %s (%s)\n%s", r.Label, f.Test, label, f.Output)
 		}
 		if sums[r.Label] == nil {
 			labels, sums[r.Label] = append(labels, r.Label), &run{}
 		}
 		for _, s := range []*run{sums[r.Label], &all} {
 			s.Passed, s.Failed, s.Skipped = s.Passed+r.Passed, s.Failed+r.Failed, s.Skipped+r.Skipped
-		}
-		for _, failure := range r.Failures {
-			text = fmt.Appendf(text, "\n=== FAILED in %s: %s", r.Label, failure)
 		}
 		for _, test := range r.Ran {
 			ran[test] = true
