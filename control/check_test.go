@@ -22,23 +22,23 @@ func TestCheckChanges(t *testing.T) {
 		_, err := n.ctl.CreateService(testCtx(t), connect.NewRequest(&shoalv1.CreateServiceRequest{Id: "oldoldoldold", Spec: service("old", "default", 8080)}))
 		return err
 	})
-	withSecret := service("db", "app", 8081)
-	withSecret.Task.Secrets = []*shoalv1.BlobRef{{Name: "pw"}}
+	withSecret := service("db", "app1", 8081)
+	withSecret.Task.Secrets = []*shoalv1.BlobRef{{Name: "pw1"}}
 	steps := []struct {
 		change *shoalv1.Change
 		want   string
 	}{
-		{&shoalv1.Change{CreateService: service("new", "app", 8080)}, "no such network: app"},
-		{&shoalv1.Change{CreateNetwork: &shoalv1.CreateNetworkRequest{Name: "app", Subnets: []string{"10.99.0.0/24"}}}, ""},
-		{&shoalv1.Change{CreateNetwork: &shoalv1.CreateNetworkRequest{Name: "two", Subnets: []string{"10.99.0.0/25"}}}, "overlaps 10.99.0.0/24 of network app"},
-		{&shoalv1.Change{CreateService: service("new", "app", 8080)}, "port 8080/tcp is published by service old"},
+		{&shoalv1.Change{CreateService: service("new", "app1", 8080)}, "no such network: app1"},
+		{&shoalv1.Change{CreateNetwork: &shoalv1.CreateNetworkRequest{Name: "app1", Subnets: []string{"10.99.0.0/24"}}}, ""},
+		{&shoalv1.Change{CreateNetwork: &shoalv1.CreateNetworkRequest{Name: "two", Subnets: []string{"10.99.0.0/25"}}}, "overlaps 10.99.0.0/24 of network app1"},
+		{&shoalv1.Change{CreateService: service("new", "app1", 8080)}, "port 8080/tcp is published by service old"},
 		{&shoalv1.Change{RemoveService: "old"}, ""},
-		{&shoalv1.Change{CreateService: service("old", "app", 8080)}, ""},
-		{&shoalv1.Change{CreateService: withSecret}, "no such secret: pw"},
-		{&shoalv1.Change{CreateBlob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "pw", Data: []byte("1")}}, ""},
-		{&shoalv1.Change{ReplaceBlob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "pw", Data: []byte("2")}}, ""},
+		{&shoalv1.Change{CreateService: service("old", "app1", 8080)}, ""},
+		{&shoalv1.Change{CreateService: withSecret}, "no such secret: pw1"},
+		{&shoalv1.Change{CreateBlob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "pw1", Data: []byte("1")}}, ""},
+		{&shoalv1.Change{ReplaceBlob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "pw1", Data: []byte("2")}}, ""},
 		{&shoalv1.Change{CreateService: withSecret}, ""},
-		{&shoalv1.Change{UpdateService: service("db", "app", 8080)}, "port 8080/tcp is published by service old"},
+		{&shoalv1.Change{UpdateService: service("db", "app1", 8080)}, "port 8080/tcp is published by service old"},
 		{&shoalv1.Change{}, "is empty"},
 	}
 	req := &shoalv1.CheckChangesRequest{}

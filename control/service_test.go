@@ -165,13 +165,13 @@ func TestBadInput(t *testing.T) {
 		"option":               {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Options: map[string]string{"colour": "red"}}), invalid, "colour"},
 		"bridge without node":  {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Driver: "bridge"}), invalid, "node"},
 		"no such network": {func() error {
-			_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "nix"}))
+			_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "no-such"}))
 			return err
-		}, absent, "no such network: nix"},
+		}, absent, "no such network: no-such"},
 		"list no such network": {func() error {
-			_, err := n.ctl.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{Refs: []string{"nix"}}))
+			_, err := n.ctl.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{Refs: []string{"no-such"}}))
 			return err
-		}, absent, "no such network: nix"},
+		}, absent, "no such network: no-such"},
 		"network in use": {func() error {
 			_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "app"}))
 			return err
@@ -181,17 +181,17 @@ func TestBadInput(t *testing.T) {
 			return err
 		}, invalid, "default"},
 		"connect nothing": {func() error {
-			_, err := n.ctl.ConnectNetwork(ctx, connect.NewRequest(&shoalv1.ConnectNetworkRequest{Network: "app", Target: "nix"}))
+			_, err := n.ctl.ConnectNetwork(ctx, connect.NewRequest(&shoalv1.ConnectNetworkRequest{Network: "app", Target: "no-such"}))
 			return err
-		}, absent, "nix"},
+		}, absent, "no-such"},
 		"connect address": {func() error {
 			_, err := n.ctl.ConnectNetwork(ctx, connect.NewRequest(&shoalv1.ConnectNetworkRequest{Network: "app", Target: "web", Addrs: []string{"a"}}))
 			return err
 		}, invalid, `"a"`},
 		"disconnect nothing": {func() error {
-			_, err := n.ctl.DisconnectNetwork(ctx, connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: "app", Target: "nix"}))
+			_, err := n.ctl.DisconnectNetwork(ctx, connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: "app", Target: "no-such"}))
 			return err
-		}, absent, "nix"},
+		}, absent, "no-such"},
 		"service without spec": {func() error {
 			_, err := n.ctl.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{}))
 			return err
@@ -200,7 +200,7 @@ func TestBadInput(t *testing.T) {
 		"replicas":                {newSvc(func(s *shoalv1.ServiceSpec) { s.Replicas = -1 }), invalid, "-1"},
 		"endpoint mode":           {newSvc(func(s *shoalv1.ServiceSpec) { s.EndpointMode = "rr" }), invalid, "rr"},
 		"no command":              {newSvc(func(s *shoalv1.ServiceSpec) { s.Task.Command = nil }), invalid, "no command"},
-		"service's network":       {newSvc(func(s *shoalv1.ServiceSpec) { s.Networks[0].Network = "nix" }), invalid, "no such network: nix"},
+		"service's network":       {newSvc(func(s *shoalv1.ServiceSpec) { s.Networks[0].Network = "no-such" }), invalid, "no such network: no-such"},
 		"service's VIP":           {newSvc(func(s *shoalv1.ServiceSpec) { s.Networks[0].Addrs = []string{"x"} }), invalid, `"x"`},
 		"service's VIP elsewhere": {newSvc(func(s *shoalv1.ServiceSpec) { s.Networks[0].Addrs = []string{"192.0.2.1"} }), invalid, "192.0.2.1"},
 		"constraint":              {newSvc(func(s *shoalv1.ServiceSpec) { s.Constraints = []string{"x"} }), invalid, `"x"`},
@@ -215,9 +215,9 @@ func TestBadInput(t *testing.T) {
 		}, invalid, "neither"},
 		"update no such service": {func() error {
 			r := int32(1)
-			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "nix", Replicas: &r}))
+			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "no-such", Replicas: &r}))
 			return err
-		}, absent, "nix"},
+		}, absent, "no-such"},
 		"update of an old version": {func() error {
 			r := int32(1)
 			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "web", Replicas: &r, Version: 1}))
@@ -229,41 +229,41 @@ func TestBadInput(t *testing.T) {
 			return err
 		}, invalid, "-1"},
 		"remove no such service": {func() error {
-			_, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "nix"}))
+			_, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "no-such"}))
 			return err
-		}, absent, "no such service: nix"},
+		}, absent, "no such service: no-such"},
 		"list no such service": {func() error {
-			_, err := n.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{Refs: []string{"nix"}}))
+			_, err := n.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{Refs: []string{"no-such"}}))
 			return err
-		}, absent, "no such service: nix"},
+		}, absent, "no such service: no-such"},
 		"task without command": {newTask(&shoalv1.CreateTaskRequest{Spec: &shoalv1.TaskSpec{}}), invalid, "no command"},
 		"task name":            {newTask(&shoalv1.CreateTaskRequest{Name: "a b"}), invalid, `"a b"`},
-		"task's node":          {newTask(&shoalv1.CreateTaskRequest{Node: "nix"}), absent, "nix"},
-		"task's network":       {newTask(&shoalv1.CreateTaskRequest{Networks: []*shoalv1.NetworkAttachment{{Network: "nix"}}}), absent, "nix"},
+		"task's node":          {newTask(&shoalv1.CreateTaskRequest{Node: "no-such"}), absent, "no-such"},
+		"task's network":       {newTask(&shoalv1.CreateTaskRequest{Networks: []*shoalv1.NetworkAttachment{{Network: "no-such"}}}), absent, "no-such"},
 		"task's address":       {newTask(&shoalv1.CreateTaskRequest{Networks: []*shoalv1.NetworkAttachment{{Network: "app", Addrs: []string{"x"}}}}), invalid, `"x"`},
 		"task's DNS":           {newTask(&shoalv1.CreateTaskRequest{Spec: &shoalv1.TaskSpec{Command: []string{"x"}, Dns: []string{"d"}}}), invalid, `"d"`},
 		"task's port":          {newTask(&shoalv1.CreateTaskRequest{Ports: []*shoalv1.Port{{Target: 80, Published: 65536}}}), invalid, "65536"},
 		"stop no such task": {func() error {
-			_, err := n.ctl.StopTask(ctx, connect.NewRequest(&shoalv1.StopTaskRequest{Ref: "nix"}))
+			_, err := n.ctl.StopTask(ctx, connect.NewRequest(&shoalv1.StopTaskRequest{Ref: "no-such"}))
 			return err
-		}, absent, "no such task: nix"},
+		}, absent, "no such task: no-such"},
 		"list tasks of no service": {func() error {
-			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Service: "nix"}))
+			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Service: "no-such"}))
 			return err
-		}, absent, "no such service: nix"},
+		}, absent, "no such service: no-such"},
 		"list tasks of no node": {func() error {
-			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: "nix"}))
+			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: "no-such"}))
 			return err
-		}, absent, "no such node: nix"},
-		"update no such node":        {updNode(&shoalv1.UpdateNodeRequest{Ref: "nix", Availability: str("drain")}), absent, "no such node: nix"},
-		"make no such node a worker": {updNode(&shoalv1.UpdateNodeRequest{Ref: "nix", Role: str("worker")}), absent, "no such node: nix"},
+		}, absent, "no such node: no-such"},
+		"update no such node":        {updNode(&shoalv1.UpdateNodeRequest{Ref: "no-such", Availability: str("drain")}), absent, "no such node: no-such"},
+		"make no such node a worker": {updNode(&shoalv1.UpdateNodeRequest{Ref: "no-such", Role: str("worker")}), absent, "no such node: no-such"},
 		"role":                       {updNode(&shoalv1.UpdateNodeRequest{Ref: "node1", Role: str("boss")}), invalid, "boss"},
 		"availability":               {updNode(&shoalv1.UpdateNodeRequest{Ref: "node1", Availability: str("off")}), invalid, "off"},
 		"label":                      {updNode(&shoalv1.UpdateNodeRequest{Ref: "node1", SetLabels: map[string]string{"a=b": "c"}}), invalid, "a=b"},
 		"remove no such node": {func() error {
-			_, err := n.ctl.RemoveNode(ctx, connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: "nix"}))
+			_, err := n.ctl.RemoveNode(ctx, connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: "no-such"}))
 			return err
-		}, absent, "no such node: nix"},
+		}, absent, "no such node: no-such"},
 		"join without address":    {joins(func(i *shoalv1.NodeInfo) { i.Addr = "" }, ""), invalid, "address"},
 		"join with a bad address": {joins(func(i *shoalv1.NodeInfo) { i.Addr = "here" }, ""), invalid, "here"},
 		"join from anywhere":      {joins(func(i *shoalv1.NodeInfo) { i.Addr = "0.0.0.0" }, ""), invalid, "0.0.0.0"},
@@ -276,9 +276,9 @@ func TestBadInput(t *testing.T) {
 		"join of another cluster": {joins(func(*shoalv1.NodeInfo) {}, "another"), precond, "another"},
 		"join out of reach":       {joins(func(i *shoalv1.NodeInfo) { i.ControlPort = int32(portOf(gone.Addr())) }, ""), precond, "--advertise-addr"},
 		"report of a stranger": {func() error {
-			_, err := n.as("nix", spec.RoleWorker).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: "nix"}))
+			_, err := n.as("no-such", spec.RoleWorker).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: "no-such"}))
 			return err
-		}, absent, "no such node: nix"},
+		}, absent, "no such node: no-such"},
 		"report of a bad address": {func() error {
 			_, err := n.ctl.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, Addr: "x"}))
 			return err
@@ -292,7 +292,7 @@ func TestBadInput(t *testing.T) {
 			return err
 		}, invalid, "bored"},
 		"assignments of a stranger": {func() error {
-			s, err := n.as("nix", spec.RoleWorker).Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: "nix"}))
+			s, err := n.as("no-such", spec.RoleWorker).Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: "no-such"}))
 			if err != nil {
 				return err
 			}
@@ -300,7 +300,7 @@ func TestBadInput(t *testing.T) {
 			for s.Receive() {
 			}
 			return s.Err()
-		}, absent, "no such node: nix"},
+		}, absent, "no such node: no-such"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := k.call()

@@ -391,52 +391,52 @@ func TestStartAndRestart(t *testing.T) {
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c --node node3 --network app -- sleep 1000")
-	s.ok("node1", `shoal run -d --name up --node node2 --network app -- sh -c 'trap "echo int; exit 4" INT; trap "" TERM; echo begun; while :; do sleep 0.05; done'`)
-	was := s.task("up")
+	s.ok("node1", `shoal run -d --name up1 --node node2 --network app -- sh -c 'trap "echo int; exit 4" INT; trap "" TERM; echo begun; while :; do sleep 0.05; done'`)
+	was := s.task("up1")
 	same := func(what string) task {
 		t.Helper()
-		x := s.task("up")
+		x := s.task("up1")
 		if x.ID != was.ID || x.Attachments[0].Addrs[0] != was.Attachments[0].Addrs[0] || x.Status.State != "running" || x.Status.PID == 0 {
 			t.Errorf("%s: it was %+v, is %+v", what, was, x)
 		}
-		if got := s.ok("node1", "shoal exec c getent hosts up"); !strings.HasPrefix(got, was.Attachments[0].Addrs[0]) {
+		if got := s.ok("node1", "shoal exec c getent hosts up1"); !strings.HasPrefix(got, was.Attachments[0].Addrs[0]) {
 			t.Errorf("%s: its name gives %q", what, got)
 		}
 		return x
 	}
-	if got := s.ok("node1", "shoal start up"); got != "up" || same("started while it runs").Status.PID != was.Status.PID {
+	if got := s.ok("node1", "shoal start up1"); got != "up1" || same("started while it runs").Status.PID != was.Status.PID {
 		t.Errorf("start of one that runs says %q", got)
 	}
-	s.ok("node1", "shoal stop -s INT up")
-	if x, code := s.task("up"), s.ok("node1", "shoal wait up"); x.Status.State != "shutdown" || code != "4" {
+	s.ok("node1", "shoal stop -s INT up1")
+	if x, code := s.task("up1"), s.ok("node1", "shoal wait up1"); x.Status.State != "shutdown" || code != "4" {
 		t.Errorf("stopped by INT: exit status %s, %+v", code, x.Status)
 	}
-	if got := s.ok("node3", "shoal start up"); got != "up" {
+	if got := s.ok("node3", "shoal start up1"); got != "up1" {
 		t.Errorf("start says %q", got)
 	}
 	now := same("stopped and started")
 	begun := time.Now()
-	if got := s.ok("node3", "shoal restart -t 1 up"); got != "up" || time.Since(begun) > slow(8*time.Second) {
+	if got := s.ok("node3", "shoal restart -t 1 up1"); got != "up1" || time.Since(begun) > slow(8*time.Second) {
 		t.Errorf("restart says %q after %s", got, time.Since(begun))
 	}
 	if again := same("restarted"); again.Status.PID == now.Status.PID {
 		t.Errorf("it is the same program: %+v", again)
 	}
-	if got := s.ok("node1", "shoal logs up"); got != "begun\nint\nbegun\nbegun" {
+	if got := s.ok("node1", "shoal logs up1"); got != "begun\nint\nbegun\nbegun" {
 		t.Errorf("its output: %q", got)
 	}
 
-	s.ok("node1", "shoal rename up other")
+	s.ok("node1", "shoal rename up1 other")
 	s.eventually(slow(10*time.Second), func() error {
 		if got := s.on("node3", "shoal", "exec", "c", "getent", "hosts", "other"); !strings.HasPrefix(got.out, was.Attachments[0].Addrs[0]) {
 			return fmt.Errorf("%q %s", got.out, got.err)
 		}
-		if got := s.on("node3", "shoal", "exec", "c", "getent", "hosts", "up"); got.code == 0 {
+		if got := s.on("node3", "shoal", "exec", "c", "getent", "hosts", "up1"); got.code == 0 {
 			return fmt.Errorf("the old name still gives %q", got.out)
 		}
 		return nil
 	})
-	s.fails("node1", "no such task: up", "shoal start up")
+	s.fails("node1", "no such task: up1", "shoal start up1")
 	s.fails("node1", "is taken by task", "shoal rename other c")
 	s.ok("node1", "shoal restart -t 0 other")
 	if got := s.ok("node1", "shoal exec other hostname"); got != "other" {

@@ -17,13 +17,13 @@ func TestNetworkCreate(t *testing.T) {
 	ipam := network.IPAM{Driver: "default", Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.77.0.0/24"),
 		Gateway: netip.MustParseAddr("10.77.0.9"), IPRange: netip.MustParsePrefix("10.77.0.128/25")}}}
 	labels, mtu := map[string]string{"a": "b"}, map[string]string{"com.docker.network.driver.mtu": "1400"}
-	id := n.overlay("app", options{IPAM: &ipam, Internal: true, Attachable: true, Labels: labels, Options: mtu})
-	got, err := n.NetworkInspect(ctx, "app", moby.NetworkInspectOptions{Scope: "swarm"})
+	id := n.overlay("app1", options{IPAM: &ipam, Internal: true, Attachable: true, Labels: labels, Options: mtu})
+	got, err := n.NetworkInspect(ctx, "app1", moby.NetworkInspectOptions{Scope: "swarm"})
 	must(t, err)
-	sameJSON(t, "the network", got.Network.Network, network.Network{Name: "app", ID: id, Created: got.Network.Created,
+	sameJSON(t, "the network", got.Network.Network, network.Network{Name: "app1", ID: id, Created: got.Network.Created,
 		Scope: "swarm", Driver: "overlay", EnableIPv4: true, IPAM: ipam, Internal: true, Attachable: true, Options: mtu,
 		Labels: labels})
-	n.fails(404, "network app not found", errOf(n.NetworkInspect(ctx, "app", moby.NetworkInspectOptions{Scope: "local"})))
+	n.fails(404, "network app1 not found", errOf(n.NetworkInspect(ctx, "app1", moby.NetworkInspectOptions{Scope: "local"})))
 
 	made, err := n.NetworkCreate(ctx, "odd", options{Driver: "overlay", Options: map[string]string{"colour": "red"}})
 	if must(t, err); !strings.Contains(strings.Join(made.Warning, ""), "option colour is ignored") {
@@ -35,13 +35,13 @@ func TestNetworkCreate(t *testing.T) {
 		code int
 		text string
 	}{
-		{"app", options{Driver: "overlay"}, 409, "network with name app already exists"},
+		{"app1", options{Driver: "overlay"}, 409, "network with name app1 already exists"},
 		{"", options{}, 400, "network name cannot be blank"},
 		{"x", options{Options: map[string]string{"mtu": "big"}}, 400, "want a number of bytes"},
 		{"x", options{Driver: "overlay", IPAM: &ipam}, 400, "overlaps"},
 		{"x", options{Driver: "macvlan"}, 501, "network driver macvlan is not supported"},
 		{"x", options{Driver: "overlay", Ingress: true}, 501, "ingress networks are not supported"},
-		{"x", options{ConfigFrom: "app"}, 501, "config-only networks are not supported"},
+		{"x", options{ConfigFrom: "app1"}, 501, "config-only networks are not supported"},
 		{"x", options{IPAM: &network.IPAM{Driver: "dhcp"}}, 501, "IPAM driver dhcp is not supported"},
 	} {
 		n.fails(c.code, c.text, errOf(n.NetworkCreate(ctx, c.name, c.with)))
