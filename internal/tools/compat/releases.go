@@ -15,7 +15,9 @@ type release struct {
 }
 
 var releases = []release{
-	{"8d87fee", nil},
+	{"8d87fee", []string{
+		"control/state.Level: value changed from 12 to ",
+	}},
 	{"8c66c49", []string{
 		"control/state.Level: value changed from 7 to ",
 	}},
