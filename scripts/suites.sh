@@ -55,19 +55,24 @@ slow_days='^Test(NewDays|DaysInLab)$'
 
 # --- Tests on this machine's kernel
 
-suite_unit() { compile compile_units -race && units unit -race -short; }
+# control/state starts no goroutine, so the race detector would only make its tests slow.
+suite_unit() {
+  compile compile_units -race || return
+  without=./control/state units unit -race -short
+  plain tests unit go_test ./control/state . -short
+}
 
 # With the slow tests, and with five times as many cases in property tests.
 suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 
 units() { # LABEL [FLAG...]
   # Those that take longest go first, else the last of them runs alone at the end.
-  local first='^\./(runtime/process|gossip|control|fastpath/tc|ingress/nft)$' all blind
+  local first='^\./(control|fastpath/tc|ingress/nft|overlay/vxlan|runtime/process|vip/nft)$' all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do
     ! grep -qE '"(go|git)", |x/tools/go/packages"' "$dir"/*.go || echo "$dir"
   done)
-  all=$(unit_packages | grep -vxF "$blind") || return
+  all=$(unit_packages | grep -vxF -e "$blind" -e "${without:-}") || return
   beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
   tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
   finish 1
