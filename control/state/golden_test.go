@@ -19,7 +19,7 @@ import (
 // order of upgrade: to any entry by one and on by the other, from the other's snapshot.
 func TestOldestAndNewest(t *testing.T) { oldAndNew(t, 1) }
 
-// TestReleasedAndNewest is the same of the newest build that users have.
+// TestReleasedAndNewest is the same of the oldest build that users have.
 func TestReleasedAndNewest(t *testing.T) {
 	oldAndNew(t, slices.Index(versionstest.Levels, versionstest.Released))
 }

@@ -21,7 +21,7 @@ import (
 // docs/upgrade.md lists them, too.
 var Levels = []string{
 	"cf9e416", FirstLevel, "1f3244a", "81a690c", Released, "acf3664", "a3008e0", "b247dad", "4cc0a91", "0e1e1f6",
-	"7318ba9", "4053308", "d752148",
+	"7318ba9", "4053308", LastReleased,
 }
 
 // FirstLevel is the commit of the first build that has a feature level: all newer ones
@@ -29,11 +29,10 @@ var Levels = []string{
 const FirstLevel = "40a744c"
 
 // Released and LastReleased are the commits of the oldest and the newest build that users have: their programs,
-// scripts and data go on to work. LastReleased has the feature level LastReleasedLevel.
+// scripts and data go on to work.
 const (
-	Released          = "de22702"
-	LastReleased      = "8d87fee"
-	LastReleasedLevel = 12
+	Released     = "de22702"
+	LastReleased = "8d87fee"
 )
 
 // Oldest returns a program of FirstLevel. See Build.
