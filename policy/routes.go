@@ -1,11 +1,10 @@
 package policy
 
 import (
-	"maps"
 	"net/netip"
-	"slices"
 
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -15,11 +14,7 @@ func (n *Network) proxyRules(s *spec.Service) (rules []string) {
 	if s.Ingress != n.ID {
 		return nil
 	}
-	ports := map[uint16]bool{}
-	for _, r := range s.Spec.Routes {
-		ports[r.Port] = true
-	}
-	for _, port := range slices.Sorted(maps.Keys(ports)) {
+	for _, port := range routing.Ports(s.Spec.Routes) {
 		for _, a := range []netip.Addr{reserved.ProxyAddr, reserved.ProxyAddr6} {
 			rules = append(rules, spec.Allow{Prefix: netip.PrefixFrom(a, a.BitLen()), Port: port, Protocol: spec.TCP}.String())
 		}

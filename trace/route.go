@@ -10,6 +10,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -37,31 +38,21 @@ func parseURL(text string) (request, error) {
 	if err != nil {
 		return request{}, fmt.Errorf("%w %q: %w", ErrDestination, text, err)
 	}
-	return request{r.Host, u.Path, port}, nil
+	return request{r.Host, u.EscapedPath(), port}, nil
 }
 
-// match returns the route that the proxy selects; nil: none.
-func (q request) match(routes []*shoalv1.RouteInfo) (best *shoalv1.RouteInfo) {
-	_, domain, _ := strings.Cut(q.host, ".")
-	for _, host := range []string{q.host, "*." + domain} {
-		for _, info := range routes {
-			r := info.GetRoute()
-			if r.GetHost() == host && strings.HasPrefix(q.path+"/", r.GetPath()+"/") &&
-				len(r.GetPath()) >= len(best.GetRoute().GetPath()) {
-				best = info
-			}
-		}
-		if best != nil {
-			return best
-		}
+// match returns the route that the proxy selects, or nil. It fails for a path that the proxy rejects.
+func (q request) match(routes []*shoalv1.RouteInfo) (*shoalv1.RouteInfo, error) {
+	hosts := routing.Hosts[shoalv1.RouteInfo]{}
+	for _, info := range routes {
+		hosts.Add(info.GetRoute().GetHost(), info.GetRoute().GetPath(), info)
 	}
-	return nil
+	return hosts.Find(q.host, q.path)
 }
 
 // certificate returns the certificate that the proxy presents for the host, and the host that it belongs to.
 func (q request) certificate(routes []*shoalv1.RouteInfo) (string, *shoalv1.CertificateInfo) {
-	_, domain, _ := strings.Cut(q.host, ".")
-	for _, want := range []string{q.host, "*." + domain} {
+	for _, want := range []string{q.host, routing.WildcardOf(q.host)} {
 		for host, info := range client.Certificates(routes) {
 			if host == want {
 				return host, info
@@ -81,7 +72,10 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 	if err != nil {
 		return nil, err
 	}
-	route := q.match(list.GetRoutes())
+	route, err := q.match(list.GetRoutes())
+	if err != nil {
+		return res.no("use a path without them", "the proxy answers 400: %s", err), nil
+	}
 	if route == nil {
 		return res.no("see 'shoal route ls'", "no route matches %s%s", q.host, q.path), nil
 	}

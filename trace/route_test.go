@@ -58,6 +58,9 @@ func TestRoutes(t *testing.T) {
 		{client, "http://a.test:80", "route https://*.test", true},
 		{client, "https://old.test", "warning: the certificate of old.test expires", true},
 		{client, "https://shop.test/api/v1", "answers 503 for service api: it has no running task", false},
+		{client, "https://shop.test/a/../api", "the proxy answers 400", false},
+		{client, "https://shop.test/api%2Fv1", "the proxy answers 400", false},
+		{client, "https://a.test/a/../b", "reaches shop.1", true}, // all of its paths lead to one service
 		{client, "https://a.b.test", "no route matches a.b.test", false},
 		{client, "https://new.test", "new.test has no certificate yet", false},
 		{client, "https://plain.example", "its routes have no TLS", false},

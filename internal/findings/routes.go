@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -12,11 +13,8 @@ const modeRoute = "route"
 
 // routePorts returns each port of some routes once.
 func routePorts(routes []spec.Route) (out []spec.Port) {
-	seen := map[uint16]bool{}
-	for _, r := range routes {
-		if !seen[r.Port] {
-			seen[r.Port], out = true, append(out, spec.Port{Protocol: spec.TCP, Target: r.Port, Mode: modeRoute})
-		}
+	for _, port := range routing.Ports(routes) {
+		out = append(out, spec.Port{Protocol: spec.TCP, Target: port, Mode: modeRoute})
 	}
 	return out
 }

@@ -1,13 +1,13 @@
 package proxy
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/proxy/slots"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 )
@@ -106,12 +106,11 @@ func is4(p netip.Prefix) bool { return p.Addr().Is4() }
 
 func routesOf(s *spec.Service) *routes {
 	out := &routes{of: s.Spec.Routes, byName: make(map[string]*wire.Route, len(s.Spec.Routes))}
-	ports := map[uint16]bool{}
 	for _, r := range s.Spec.Routes {
 		out.byName[r.Name()] = &wire.Route{Host: r.Host, Path: r.Path, HTTP: r.HTTP, Service: s.ID, Port: r.Port}
-		ports[r.Port], out.secure = true, out.secure || !r.HTTP
+		out.secure = out.secure || !r.HTTP
 	}
-	out.ports = slices.Sorted(maps.Keys(ports))
+	out.ports = routing.Ports(s.Spec.Routes)
 	return out
 }
 

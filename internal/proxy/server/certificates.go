@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/internal/proxy/wire"
+	"github.com/shoalnet/shoal/internal/routing"
 )
 
 // certificates selects the certificate of a TLS connection.
@@ -54,5 +55,5 @@ func (c *certificates) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error)
 	if cert := c.byHost[host]; cert != nil {
 		return cert, nil
 	}
-	return c.byHost[wildcardOf(host)], nil
+	return c.byHost[routing.WildcardOf(host)], nil
 }

@@ -78,7 +78,7 @@ func (x *exchange) handle() {
 	var err error
 	switch x.route, err = x.table.find(host, path); {
 	case err != nil:
-		x.reply(http.StatusBadRequest, "the path has dot segments or separators that could lead to another route")
+		x.reply(http.StatusBadRequest, err.Error())
 	case x.route == nil:
 		x.reply(http.StatusNotFound, "no route for this host and path")
 	case !x.route.svc.now.Load().Allows(x.settings.Ruled(x.client), x.route.Port):

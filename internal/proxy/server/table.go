@@ -1,11 +1,10 @@
 package server
 
 import (
-	"errors"
-	"strings"
 	"sync"
 
 	"github.com/shoalnet/shoal/internal/proxy/wire"
+	"github.com/shoalnet/shoal/internal/routing"
 )
 
 // table finds the route of a request. The cost of a change doesn't depend on the number of routes.
@@ -13,14 +12,7 @@ type table struct {
 	mu       sync.RWMutex
 	services map[string]*service // by ID
 	routes   map[string]*route   // by host and path
-	hosts    map[string]*host
-}
-
-// host has the routes of a host name or wildcard.
-type host struct {
-	paths map[string]*route
-	// longest is at least the length of the longest path. It bounds the work for a request with a long path.
-	longest int
+	hosts    routing.Hosts[route]
 }
 
 // route is a route of a service. It never changes.
@@ -30,14 +22,12 @@ type route struct {
 	svc  *service
 }
 
-var errAmbiguous = errors.New("ambiguous path")
-
 // update applies changes, and returns the replicas that begin to drain.
 func (t *table) update(u *wire.Update) (draining []*replica) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.services == nil {
-		t.services, t.routes, t.hosts = map[string]*service{}, map[string]*route{}, map[string]*host{}
+		t.services, t.routes, t.hosts = map[string]*service{}, map[string]*route{}, routing.Hosts[route]{}
 	}
 	if u.AllRoutes {
 		clear(t.routes)
@@ -75,12 +65,8 @@ func (t *table) setService(id string, to *wire.Service) []*replica {
 }
 
 func (t *table) addRoute(key string, r *route) {
-	h := t.hosts[r.Host]
-	if h == nil {
-		h = &host{paths: map[string]*route{}}
-		t.hosts[r.Host] = h
-	}
-	t.routes[key], h.paths[r.Path], h.longest = r, r, max(h.longest, len(r.Path))
+	t.routes[key] = r
+	t.hosts.Add(r.Host, r.Path, r)
 }
 
 func (t *table) removeRoute(key string) {
@@ -89,11 +75,7 @@ func (t *table) removeRoute(key string) {
 		return
 	}
 	delete(t.routes, key)
-	if h := t.hosts[r.Host]; h != nil {
-		if delete(h.paths, r.Path); len(h.paths) == 0 {
-			delete(t.hosts, r.Host)
-		}
-	}
+	t.hosts.Remove(r.Host, r.Path)
 }
 
 // find returns the route for a host and an encoded path, or nil. It fails if servers could read the path as that of
@@ -101,39 +83,7 @@ func (t *table) removeRoute(key string) {
 func (t *table) find(name, rawPath string) (*route, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	r, err := t.hosts[name].find(rawPath)
-	if r == nil && err == nil {
-		return t.hosts[wildcardOf(name)].find(rawPath)
-	}
-	return r, err
-}
-
-func (h *host) find(rawPath string) (*route, error) {
-	if h == nil {
-		return nil, nil
-	}
-	if len(h.paths) == 1 && h.paths[""] != nil {
-		return h.paths[""], nil // all paths lead to one service
-	}
-	strict, loose, ok := readings(rawPath)
-	r := h.match(strict)
-	if !ok || loose != strict && h.match(loose) != r {
-		return nil, errAmbiguous
-	}
-	return r, nil
-}
-
-// match returns the route with the longest prefix of a path.
-func (h *host) match(path string) *route {
-	if len(path) > h.longest {
-		path = path[:max(0, strings.LastIndexByte(path[:h.longest+1], '/'))]
-	}
-	for {
-		if r := h.paths[path]; r != nil || path == "" {
-			return r
-		}
-		path = path[:max(0, strings.LastIndexByte(path, '/'))]
-	}
+	return t.hosts.Find(name, rawPath)
 }
 
 // close closes the connections to all replicas.

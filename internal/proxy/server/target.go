@@ -1,7 +1,6 @@
 package server
 
 import (
-	"net/url"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
@@ -18,41 +17,4 @@ func hostOf(header string) (string, bool) {
 		host = host[:i]
 	}
 	return strings.ToLower(strings.TrimSuffix(host, ".")), httpguts.ValidHostHeader(header)
-}
-
-// wildcardOf returns the wildcard that covers a host, or "". As in certificates, it stands for exactly one label.
-func wildcardOf(host string) string {
-	label, rest, ok := strings.Cut(host, ".")
-	if !ok || label == "" || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
-		return ""
-	}
-	return "*." + rest
-}
-
-// readings returns two ways in which a server may read the path of a request. The strict one only decodes each
-// segment. The loose one also takes encoded slashes and backslashes for slashes, joins repeated slashes, and drops
-// parameters after semicolons. ok is false if the path has a segment "." or "..", or isn't encoded correctly.
-func readings(raw string) (strict, loose string, ok bool) {
-	if !strings.ContainsAny(raw, `%\;`) && !strings.Contains(raw, "//") && !strings.Contains(raw, "/.") {
-		return raw, raw, true
-	}
-	var joined strings.Builder
-	segments := strings.Split(raw, "/")
-	for i, s := range segments {
-		decoded, err := url.PathUnescape(s)
-		if err != nil {
-			return "", "", false
-		}
-		for part := range strings.FieldsFuncSeq(decoded, func(r rune) bool { return r == '/' || r == '\\' }) {
-			if part, _, _ = strings.Cut(part, ";"); part == "." || part == ".." {
-				return "", "", false
-			} else if part != "" {
-				joined.WriteString("/" + part)
-			}
-		}
-		if !strings.Contains(decoded, "/") {
-			segments[i] = decoded
-		}
-	}
-	return strings.Join(segments, "/"), joined.String(), true
 }

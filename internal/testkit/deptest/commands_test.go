@@ -20,6 +20,7 @@ var portable = []string{
 	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
 	"./internal/machine", "./internal/sorted",
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
+	"./internal/routing",
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

@@ -60,7 +60,7 @@ var Rules = []Rule{
 	{From: "./agent/...", To: "./requests/kernel", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./internal/proxy/...", Allow: []string{"./internal/proxy/wire", "./internal/proxy/slots"},
 		Why: "only cmd/shoal picks implementations"},
-	{From: "./internal/proxy/server", To: "./...", Allow: []string{"./internal/proxy/wire", "./internal/sleep", "./spec"},
+	{From: "./internal/proxy/server", To: "./...", Allow: []string{"./internal/proxy/wire", "./internal/routing", "./internal/sleep", "./spec"},
 		Why: "the proxy faces the Internet, and knows only what its agent sends"},
 	{From: "./agent/...", To: "./internal/announce/host", Why: "only cmd/shoal picks implementations"},
 	{From: "./internal/election", To: "./...", Why: "the election is pure: the agent tells it all that it needs"},
