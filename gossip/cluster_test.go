@@ -19,30 +19,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/shoalnet/shoal/gossip/gossiptest"
+	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // TestMain looks for goroutines left behind. memberlist's own last ones end up
 // to a slowed-down probe interval (4 × 0.5 s) after Shutdown.
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if code == 0 {
-		var err error
-		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-			if err = goleak.Find(); err == nil {
-				break
-			}
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "goroutines left behind:", err)
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // inVirtualTime runs a test with a clock that advances only while all its goroutines wait. Its waits then take no
 // time, and a busy machine makes no timer expire.

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	egressAddr  = "172.30.0.100"
-	egressAddr6 = "fd00:172:30::100"
+	egressAddr  = held4
+	egressAddr6 = held6
 	partnerPort = 9100
 	// caller calls the partner from its first moment to its last, also while it is being stopped.
 	caller = `sh -c 'trap "" TERM; while :; do curl -s -m 1 http://%s:%d/%s; sleep 0.05; done'`

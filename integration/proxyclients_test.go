@@ -21,7 +21,7 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/internal/proxy/proxytest"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -48,14 +48,9 @@ func (s site) originCommand() string {
 }
 
 // proxyPIDs returns the proxy processes of a node.
-func (s site) proxyPIDs(n lab.Node) (out []int) {
-	pids, _ := proc.PIDs()
-	for _, pid := range pids {
-		if a := proc.Args(pid); len(a) > 2 && a[1] == "route-proxy" && strings.HasPrefix(a[2], n.Dir+"/") {
-			out = append(out, pid)
-		}
-	}
-	return out
+func (s site) proxyPIDs(n lab.Node) []int {
+	pids, _ := process.PIDs(n.Dir)
+	return pids
 }
 
 // visitor is a client outside of the cluster, for which all names lead to one node.

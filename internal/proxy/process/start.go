@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -159,17 +160,26 @@ func (l Launcher) Cleanup() error {
 	return errors.Join(os.RemoveAll(l.RunDir), os.RemoveAll(l.LogDir))
 }
 
+// PIDs returns the proxy processes whose sockets are below a directory.
+func PIDs(dir string) ([]int, error) {
+	pids, err := proc.PIDs()
+	below := func(socket string) bool { return strings.HasPrefix(socket, dir+"/") }
+	return slices.DeleteFunc(pids, func(pid int) bool { return !isProxy(pid, below) }), err
+}
+
+// isProxy reports whether a process is a proxy whose socket matches.
+func isProxy(pid int, match func(socket string) bool) bool {
+	args := proc.Args(pid) // a process that has ended has none
+	return len(args) > 2 && args[1] == command && match(args[2])
+}
+
 // kill kills the proxy processes whose sockets match, and waits for their end.
 func kill(match func(socket string) bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), killTime)
 	defer cancel()
 	pids, err := proc.PIDs()
-	matches := func(pid int) bool {
-		args := proc.Args(pid) // a process that has ended has none
-		return len(args) > 2 && args[1] == command && match(args[2])
-	}
 	for _, pid := range pids {
-		for matches(pid) {
+		for isProxy(pid, match) {
 			if _ = unix.Kill(pid, unix.SIGKILL); !sleep.For(ctx, 5*time.Millisecond) {
 				return fmt.Errorf("the proxy with PID %d doesn't end after SIGKILL", pid)
 			}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/internal/proxy/proxytest"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -100,11 +100,9 @@ func (b *bench) routeLab(dir string) (proxy, error) {
 	if err != nil {
 		return proxy{}, err
 	}
-	pids, err := proc.PIDs()
-	for _, pid := range pids {
-		if args := proc.Args(pid); len(args) > 2 && args[1] == "route-proxy" && strings.HasPrefix(args[2], l.Dir+"/") {
-			return proxy{"Shoal", 443, pid}, nil
-		}
+	pids, err := process.PIDs(l.Dir)
+	if len(pids) > 0 {
+		return proxy{"Shoal", 443, pids[0]}, nil
 	}
 	return proxy{}, errors.Join(errors.New("the node has no proxy"), err)
 }
