@@ -2,7 +2,6 @@ package tc
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -35,7 +34,7 @@ func (d *Dataplane) reread(netns string, now time.Time) (reading, error) {
 	}
 	var err error
 	if !ok || !was || !logged || changed[0] || !now.Before(r.due) {
-		r = reading{due: now.Add(sweepPeriod + rand.N(sweepPeriod/2))}
+		r = reading{due: nl.NextSweep(now, 0)}
 		err = nl.Do(netns, func() (err error) { r.place, err = look(); return err })
 	} else if len(changed) > 0 {
 		err = nl.Do(netns, func() (err error) { r.place, err = r.place.lookAgain(changed); return err })

@@ -130,7 +130,7 @@ func observeEgress(f fam, t *nft.Table, ns string, want ingress.State, have *ing
 	bound, err1 := f.readSets(t, setBound, mapVia, mapFar, mapNear)
 	exits, err2 := f.readSets(t, setExits, mapLinks)
 	direct, err3 := f.readSets(t, setDirect)
-	for _, k := range bound.keys() {
+	for k := range bound.keys() {
 		o := ingress.Bound{Netns: ns, Dev: string(bytes.TrimRight([]byte(k), "\x00")), V6: bool(f)}
 		if w, ok := want.Get(o.Key()).(ingress.Bound); ok {
 			o = w
@@ -140,14 +140,14 @@ func observeEgress(f fam, t *nft.Table, ns string, want ingress.State, have *ing
 		}
 		have.Add(o)
 	}
-	for _, k := range exits.keys() {
+	for k := range exits.keys() {
 		o := ingress.Exit{Netns: ns, Addr: addrOf([]byte(k))}
 		if _, ok := exits[setExits][k]; ok {
 			o.Link = addrOf(exits[mapLinks][k].val)
 		}
 		have.Add(o)
 	}
-	for _, k := range direct.keys() {
+	for k := range direct.keys() {
 		have.Add(ingress.Direct{Netns: ns, Addr: addrOf([]byte(k))})
 	}
 	return errors.Join(err1, err2, err3)

@@ -39,7 +39,7 @@ func observeFloating(f fam, t *nft.Table, want ingress.State, have *ingress.Stat
 	if err != nil {
 		return err
 	}
-	for _, k := range sets.keys() {
+	for k := range sets.keys() {
 		o := ingress.Floating{Addr: addrOf([]byte(k))}
 		if w, ok := want.Get(o.Key()).(ingress.Floating); ok {
 			o = w

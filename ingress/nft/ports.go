@@ -50,7 +50,7 @@ func observePorts(f fam, t *nft.Table, netns string, have *ingress.State) error 
 		if err != nil {
 			return err
 		}
-		for _, key := range found.keys() {
+		for key := range found.keys() {
 			if o := f.portObject(netns, group, key, found); o != nil {
 				have.Add(o)
 			}

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/ingress/ingresstest"
@@ -77,5 +78,46 @@ func TestPortsAreLookedUp(t *testing.T) {
 				t.Fatalf("after %q it has read all of namespace %q", done, netns)
 			}
 		}
+	}
+}
+
+// TestWideRoutesAreNotOurs: routes that have our protocol but lead to no single address cause no work, and stay.
+func TestWideRoutesAreNotOurs(t *testing.T) {
+	needKernel(t)
+	w := newWorld(t)
+	want := ingress.Desired(w.View())
+	d := New(Config{Instance: w.n.instance, HostNetns: w.n.ns})
+	t.Cleanup(d.Close)
+	for _, to := range []string{"default", "203.0.113.0/24"} {
+		run(t, "ip -n %s route add blackhole %s metric 9999 proto %d", w.n.ns, to, ingress.RouteProtocol)
+	}
+	if _, err := ingresstest.Pass(t, d, want); err != nil {
+		t.Fatal(err)
+	}
+	if ops := ingresstest.Plan(t, d, want); len(ops) > 0 {
+		t.Errorf("after a pass there is to do: %v", ops)
+	}
+	if err := d.do("", delRoutes); err != nil {
+		t.Fatal(err)
+	}
+	left := strings.TrimSpace(run(t, "ip -n %s route show table all proto %d", w.n.ns, ingress.RouteProtocol))
+	if strings.Count(left, "blackhole") != 2 || strings.Count(left, "\n") != 1 {
+		t.Errorf("want only the two blackhole routes to stay:\n%s", left)
+	}
+}
+
+// TestSweepFollowsTheNamespace: many ports elsewhere don't delay the next reading of a small namespace.
+func TestSweepFollowsTheNamespace(t *testing.T) {
+	d := New(Config{Instance: "test"})
+	t.Cleanup(d.Close)
+	for port := range uint16(5000) {
+		d.want.Add(ingress.Port{Published: port, Protocol: "tcp"})
+	}
+	var seen observation
+	if err := d.reread("small", ingress.State{}, &seen, func(*ingress.State) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if wait := time.Until(seen.readings[0].due); wait > 30*time.Second {
+		t.Errorf("the next reading is in %s, want at most 30 s", wait)
 	}
 }

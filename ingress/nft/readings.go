@@ -98,10 +98,11 @@ func (d *Dataplane) reread(netns string, want ingress.State, seen *observation, 
 		ports, valid = d.changedPorts(netns, r, stamp)
 	}
 	if !valid {
-		r = &reading{due: nl.NextSweep(now, d.want.Len())}
+		r = &reading{}
 		if err := read(&r.have); err != nil {
 			return err
 		}
+		r.due = nl.NextSweep(now, r.have.Len())
 		r.have.Each(func(o ingress.Object) {
 			switch o.(type) {
 			case ingress.HostTable, ingress.Floating, ingress.Bound:

@@ -26,25 +26,19 @@ func addrOf(ip net.IP) netip.Addr {
 	return a.Unmap()
 }
 
-// ours lists our routes of a table, or of all, of a family.
-func (f fam) ours(table int) ([]netlink.Route, error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, fmt.Errorf("list routes: %w", err)
-	}
-	defer h.Close()
-	_ = h.SetStrictCheck(true) // the kernel selects them, since Linux 4.20
-	rs, err := nl.Dump(func() ([]netlink.Route, error) {
-		return h.RouteListFiltered(f.af(), &netlink.Route{Table: table, Protocol: ingress.RouteProtocol},
-			netlink.RT_FILTER_TABLE|netlink.RT_FILTER_PROTOCOL)
-	})
-	if f.missing(err) || errors.Is(err, unix.ENOENT) { // or no such table
-		return nil, nil
-	}
+// ourRoutes lists the routes with our protocol, of all tables and both families. Brief ones can't be deleted.
+func ourRoutes(brief bool) ([]nl.Route, error) {
+	rs, err := nl.ListRoutes(nl.RouteFilter{Protocol: ingress.RouteProtocol}, func(*nl.RouteFields) bool { return brief })
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
 	return rs, nil
+}
+
+// vipRoutes lists the host's routes to VIPs. A route to more than one address is another program's, whatever its protocol.
+func vipRoutes(brief bool) ([]nl.Route, error) {
+	rs, err := ourRoutes(brief)
+	return slices.DeleteFunc(rs, func(r nl.Route) bool { return r.Table != unix.RT_TABLE_MAIN || !r.Dst.IsSingleIP() }), err
 }
 
 // missing tells whether an error says that the kernel has no IPv6 (ipv6.disable=1), so that
@@ -56,12 +50,9 @@ func (f fam) missing(err error) bool {
 // observeRoutes reads the host's routes to VIPs. One is there if both it and
 // the one that it falls back to are.
 func observeRoutes(want ingress.State, have *ingress.State) error {
-	rs, err := nl.ListRoutes(nl.RouteFilter{Protocol: ingress.RouteProtocol}, func(*nl.RouteFields) bool { return true })
-	if err != nil {
-		return fmt.Errorf("list routes: %w", err)
-	}
+	rs, err := vipRoutes(true)
 	if len(rs) == 0 {
-		return nil
+		return err
 	}
 	devs := map[int]string{}
 	for _, w := range want.Ways {
@@ -72,9 +63,6 @@ func observeRoutes(want ingress.State, have *ingress.State) error {
 	found := make(map[netip.Addr]ingress.Route, len(rs)/2)
 	fallback := make(map[netip.Addr]bool, len(rs)/2)
 	for _, r := range rs {
-		if r.Table != unix.RT_TABLE_MAIN {
-			continue
-		}
 		a := r.Dst.Addr()
 		o := found[a]
 		o.Addr = a
@@ -107,12 +95,12 @@ func putRoute(o ingress.Route) error {
 	r := &netlink.Route{Dst: hostNet(o.Addr), Gw: o.Via.AsSlice(), LinkIndex: l.Attrs().Index, Protocol: ingress.RouteProtocol, Table: unix.RT_TABLE_MAIN}
 	err = netlink.RouteAdd(r)
 	if nl.Exists(err) {
-		rs, lerr := famOf(o).ours(unix.RT_TABLE_MAIN)
+		rs, lerr := vipRoutes(true)
 		if lerr != nil {
 			return lerr
 		}
 		for _, x := range rs {
-			if x.Dst != nil && addrOf(x.Dst.IP) == o.Addr && x.Type != unix.RTN_UNREACHABLE {
+			if x.Dst.Addr() == o.Addr && x.Type != unix.RTN_UNREACHABLE {
 				err = netlink.RouteReplace(r)
 				break
 			}
@@ -144,18 +132,13 @@ func delRoute(o ingress.Route) error {
 
 // delRoutes deletes all of the host's routes to VIPs.
 func delRoutes() error {
-	for _, f := range families {
-		rs, err := f.ours(unix.RT_TABLE_MAIN)
-		if err != nil {
-			return err
-		}
-		for _, r := range rs {
-			if err := netlink.RouteDel(&r); err != nil && !nl.Absent(err) {
-				return fmt.Errorf("delete route to %s: %w", r.Dst, err)
-			}
+	rs, err := vipRoutes(false)
+	for _, r := range rs {
+		if err := r.Delete(); err != nil && !nl.Absent(err) {
+			return fmt.Errorf("delete route to %s: %w", r.Dst, err)
 		}
 	}
-	return nil
+	return err
 }
 
 // ---- ovns ----
@@ -218,13 +201,13 @@ func observeNodeRoutes(f fam, ns string, have *ingress.State) error {
 	}
 	vx, err := netlink.LinkByName(ingress.VXLANDev)
 	if err == nil {
-		rs, err := f.ours(unix.RT_TABLE_UNSPEC)
+		rs, err := ourRoutes(true)
 		if err != nil {
 			return err
 		}
 		for _, r := range rs {
 			number := r.Table - ingress.TableBase
-			if number < 1 || number > spec.MaxNodes || r.LinkIndex != vx.Attrs().Index || addrOf(r.Gw) != spec.Router(number, bool(f)) {
+			if number < 1 || number > spec.MaxNodes || r.Dev != vx.Attrs().Index || r.Via != spec.Router(number, bool(f)) {
 				continue
 			}
 			if found[number] == partRule {

@@ -2,7 +2,6 @@ package nft
 
 import (
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/google/nftables"
@@ -73,13 +72,15 @@ func (f fam) readSets(t *nft.Table, names ...string) (out sets, err error) {
 	return out, err
 }
 
-// keys lists the keys that any of the sets has.
-func (s sets) keys() (out []string) {
+// keys returns the keys that any of the sets has.
+func (s sets) keys() map[string]bool {
+	out := map[string]bool{}
 	for _, es := range s {
-		out = slices.AppendSeq(out, maps.Keys(es))
+		for key := range es {
+			out[key] = true
+		}
 	}
-	slices.Sort(out)
-	return slices.Compact(out)
+	return out
 }
 
 // match reports whether the sets have all elements of there, and no key of gone.

@@ -108,8 +108,8 @@ func routeEvent(k Kind, typ, flags uint16, body []byte) Event {
 }
 
 // nftEvent reads the attributes of a notice of nf_tables. The first is always the table (linux/netfilter/nf_tables.h).
-func nftEvent(msg uint16, attrs []byte) Event {
-	e := Event{Table: attr(attrs, unix.NFTA_TABLE_NAME)}
+func nftEvent(msg uint16, family byte, attrs []byte) Event {
+	e := Event{Family: family, Table: attr(attrs, unix.NFTA_TABLE_NAME)}
 	switch msg {
 	case unix.NFT_MSG_NEWCHAIN, unix.NFT_MSG_DELCHAIN:
 		e.Chain = attr(attrs, unix.NFTA_CHAIN_NAME)

@@ -420,8 +420,7 @@ func (n *Notices) nftNotice(sp *space, typ, _ uint16, body []byte) {
 	if typ>>8 != unix.NFNL_SUBSYS_NFTABLES || typ&0xff == unix.NFT_MSG_NEWGEN || len(body) < 4 {
 		return
 	}
-	e := nftEvent(typ&0xff, body[4:])
-	e.Family = body[0]
+	e := nftEvent(typ&0xff, body[0], body[4:])
 	table := e.Table
 	t := sp.tables[table]
 	if t == nil {
