@@ -40,11 +40,11 @@ type Agent struct {
 	metrics *metrics.Registry
 	journal *journal.Journal
 
-	mu      sync.Mutex   // held over init, join and leave
-	memberR sync.RWMutex // guards what follows, which only the holder of mu changes
-	member  *member      // nil: in no cluster
-	ident   *identity.Identity
-	unfit   error // why there is no member though ident names a cluster
+	mu      sync.Mutex       // held over init, join and leave
+	memberR sync.RWMutex     // guards what follows, which only the holder of mu changes
+	member  *member          // nil: in no cluster
+	ident   *identity.Keeper // the last member's, until setIdentity
+	unfit   error            // why there is no member though ident names a cluster
 	// startErr is why the member does not start yet; nil: it runs, or nothing has failed.
 	startErr error
 }
@@ -74,17 +74,14 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.NodeName != "" && ident.Name != cfg.NodeName {
 		cfg.Log.Warn("ignoring --node-name, because the node is in a cluster; rename it with 'shoal node update --name'", "name", ident.Name, "node_name_flag", cfg.NodeName)
 	}
-	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, ident: ident, unfit: unfit, evict: make(chan string, 1)}
+	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, evict: make(chan string, 1)}
+	a.setIdentity(ident)
+	a.unfit = unfit
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	a.journal = &journal.Journal{}
 	a.cfg.gate = gate.New(gate.Config{
 		Socket: cfg.Socket, Docker: cfg.DockerFor, Log: a.log,
-		Self: func() *identity.Identity {
-			if m := a.current(); m != nil { // whose name may change
-				return new(m.self.Get())
-			}
-			return a.identity()
-		},
+		Self: a.identity,
 		Manager: func() *control.Manager {
 			if m := a.current(); m != nil {
 				return m.manager.Current()
@@ -212,7 +209,7 @@ func (a *Agent) resume(ctx context.Context) error {
 		a.log.Error("can't start this node's cluster services", "error", a.unfit)
 		return nil
 	}
-	creds, err := identity.LoadCredentials(a.cfg.DataDir, a.ident, a.log)
+	creds, err := identity.LoadCredentials(a.cfg.DataDir, a.identity(), a.log)
 	if err != nil {
 		// It runs on, so that the node can leave.
 		a.log.Error("can't start this node's cluster services", "error", err)
@@ -223,13 +220,13 @@ func (a *Agent) resume(ctx context.Context) error {
 	}
 	var m *member
 	for try := 0; ; try++ {
-		id := *a.ident
+		id := *a.identity()
 		if err = nil; id.Solo {
 			err = solo.Place(ctx, &id)
 			a.setIdentity(&id)
 		}
 		if err == nil {
-			if m, err = a.newMember(a.ident, creds); err == nil {
+			if m, err = a.newMember(a.identity(), creds); err == nil {
 				break
 			}
 		}
@@ -238,13 +235,13 @@ func (a *Agent) resume(ctx context.Context) error {
 		}
 		var gone *listen.NotLocalError
 		if errors.As(err, &gone) {
-			gone.Node = a.ident.Name
+			gone.Node = a.identity().Name
 		}
 		a.setStartError(err)
 		a.mu.Unlock()
 		more := try < 30 && sleep.For(ctx, time.Second)
 		a.mu.Lock()
-		if a.ident.Cluster.ID == "" || a.current() != nil {
+		if a.identity().Cluster.ID == "" || a.current() != nil {
 			a.setStartError(nil)
 			return nil // it left, and may have joined again
 		}
@@ -254,7 +251,7 @@ func (a *Agent) resume(ctx context.Context) error {
 	}
 	a.setStartError(nil)
 	m.serve(a.handler(false))
-	if a.ident.Role == spec.RoleManager {
+	if a.identity().Role == spec.RoleManager {
 		m.manager.Resume()
 	}
 	if err := m.start(); err != nil {
@@ -278,9 +275,12 @@ func (a *Agent) current() *member {
 	return a.member
 }
 
+// setMember makes a member and its identity the node's. With nil, the identity stays.
 func (a *Agent) setMember(m *member) {
 	a.memberR.Lock()
-	a.member = m
+	if a.member = m; m != nil {
+		a.ident, a.unfit = m.self, nil
+	}
 	a.memberR.Unlock()
 }
 
@@ -290,15 +290,16 @@ func (a *Agent) setStartError(err error) {
 	a.memberR.Unlock()
 }
 
+// identity returns a copy, because the managers may rename the node at any time.
 func (a *Agent) identity() *identity.Identity {
 	a.memberR.RLock()
 	defer a.memberR.RUnlock()
-	return a.ident
+	return new(a.ident.Get())
 }
 
 func (a *Agent) setIdentity(id *identity.Identity) {
 	a.memberR.Lock()
-	a.ident, a.unfit = id, nil
+	a.ident, a.unfit = identity.NewKeeper(id, a.cfg.DataDir, nil), nil // only members update it
 	a.memberR.Unlock()
 }
 

@@ -40,9 +40,6 @@ func (m *member) assign(a *assignment.Assignment) {
 // follow takes up what the managers decided of this node itself: its name, and its
 // number, which a node.json from elsewhere may have wrong. The role is left to m.renewal.
 func (m *member) follow(n spec.Node) {
-	if is := m.self.Get(); is.Name == n.Name && is.Number == cmp.Or(n.Number, is.Number) {
-		return // without a write: a member that is starting isn't current yet, so its name is read unguarded
-	}
 	changed := m.self.Update(func(id *identity.Identity) { id.Name, id.Number = n.Name, cmp.Or(n.Number, id.Number) })
 	if changed {
 		now := m.self.Get()

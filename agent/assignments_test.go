@@ -52,3 +52,17 @@ func TestUnknownAssignment(t *testing.T) {
 		t.Errorf("after init: %+v, %v", m.assigned.Get(), m.cache.Fault())
 	}
 }
+
+// TestIdentityIsACopy: the agent sees its member's new name, and a rename changes nothing that a caller is reading.
+func TestIdentityIsACopy(t *testing.T) {
+	a, id := &Agent{}, &identity.Identity{NodeID: "n1", Name: "old"}
+	m := &member{self: identity.NewKeeper(id, t.TempDir(), func(error) {})}
+	a.setIdentity(id)
+	a.setMember(m)
+	before := a.identity()
+	m.self.Update(func(id *identity.Identity) { id.Name = "new" })
+	a.setMember(nil)
+	if after := a.identity(); before.Name != "old" || after.Name != "new" {
+		t.Errorf("the names before and after a rename are %s and %s", before.Name, after.Name)
+	}
+}

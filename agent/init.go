@@ -34,11 +34,11 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		return connect.NewResponse(resp), nil
 	}
 	r := req.Msg
-	if a.ident.Cluster.ID != "" && r.GetSolo() {
+	if a.identity().Cluster.ID != "" && r.GetSolo() {
 		return connect.NewResponse(&shoalv1.InitResponse{}), nil
 	}
-	if a.ident.Cluster.ID != "" && !a.ident.Solo {
-		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
+	if a.identity().Cluster.ID != "" && !a.identity().Solo {
+		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.identity().Cluster.ID)
 	}
 	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Created: time.Now().UnixMilli()}
 	if cluster.SubnetSize == 0 {
@@ -134,7 +134,6 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		a.abandon(m)
 		return nil, err
 	}
-	a.setIdentity(ident)
 	a.setMember(m)
 	return connect.NewResponse(initResponse(cluster.ID, m.node(), tr)), nil
 }

@@ -31,8 +31,8 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		return nil, err
 	}
 	defer a.mu.Unlock()
-	if a.ident.Cluster.ID != "" && !a.ident.Solo {
-		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.ident.Cluster.ID)
+	if a.identity().Cluster.ID != "" && !a.identity().Solo {
+		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.identity().Cluster.ID)
 	}
 	r := req.Msg
 	switch r.Role {
@@ -160,7 +160,6 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 			return nil
 		}
 		// Its own socket leads nowhere before it is a member: reports need that.
-		a.setIdentity(ident)
 		a.setMember(m)
 		goesOn, err = m.manager.AwaitVoter(ctx, mgr, m.listener.Addr())
 		return err
@@ -169,13 +168,12 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		a.setMember(nil)
 		if managers != nil {
 			if rerr := m.unjoin(context.WithoutCancel(ctx), managers); rerr != nil {
-				err = fmt.Errorf("%w (and the managers still list this node: run 'shoal node rm --force %s' on one of them: %w)", err, ident.Name, rerr)
+				err = fmt.Errorf("%w (and the managers still list this node: run 'shoal node rm --force %s' on one of them: %w)", err, m.self.Get().Name, rerr)
 			}
 		}
 		a.abandon(m)
 		return nil, err
 	}
-	a.setIdentity(ident)
 	a.setMember(m)
 	joined := api.Node(m.node())
 	joined.Message = goesOn

@@ -29,18 +29,18 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 		return err
 	}
 	defer a.mu.Unlock()
-	if a.ident.Solo && !force {
+	if a.identity().Solo && !force {
 		return errNoCluster
 	}
 	m := a.current()
 	if m == nil {
-		if a.ident.Cluster.ID == "" && !force {
+		if a.identity().Cluster.ID == "" && !force {
 			return a.noMember()
 		}
-		if a.ident.Cluster.ID != "" {
+		if a.identity().Cluster.ID != "" {
 			a.log.Warn("leaving the cluster without telling the managers", "error", "its services have not started")
 			// The disk may be a copy of another node's, with that node's name.
-			id := *a.ident
+			id := *a.identity()
 			if name, err := hostName(); a.cfg.NodeName != "" {
 				id.Name = a.cfg.NodeName
 			} else if err == nil && spec.ValidateName("node", name) == nil {

@@ -38,7 +38,7 @@ func (a *Agent) startFinding() *doctor.Finding {
 	a.memberR.RLock()
 	defer a.memberR.RUnlock()
 	switch {
-	case a.ident.Cluster.ID == "":
+	case a.ident.Get().Cluster.ID == "":
 		return nil
 	case a.startErr == nil:
 		return new(doctor.Warn("this node's part in its cluster is still starting", "wait a few seconds"))

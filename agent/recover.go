@@ -23,8 +23,8 @@ import (
 // Tasks and network go on meanwhile. a.mu is held.
 func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, error) {
 	m := a.current()
-	if m == nil || a.ident.Solo {
-		if a.ident.Cluster.ID == "" || a.ident.Solo {
+	if m == nil || a.identity().Solo {
+		if a.identity().Cluster.ID == "" || a.identity().Solo {
 			return nil, apierr.Precondition("this node is in no cluster, so there is nothing to recover: use 'shoal snapshot restore' for a snapshot, or 'shoal init' for a new cluster")
 		}
 		return nil, a.noMember()
@@ -61,7 +61,7 @@ func (a *localAPI) RestoreSnapshot(ctx context.Context, req *connect.Request[sho
 	}
 	defer a.mu.Unlock()
 	var resp *shoalv1.InitResponse
-	if a.ident.Cluster.ID != "" && !a.ident.Solo {
+	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		resp, err = a.restoreHere(ctx, req.Msg, info, st)
 	} else if err = a.clear(ctx); err == nil {
 		resp, err = a.restoreNew(req.Msg.AdvertiseAddr, st)
@@ -177,7 +177,6 @@ func (a *localAPI) restoreNew(advertise string, st *state.State) (*shoalv1.InitR
 		a.abandon(m)
 		return nil, err
 	}
-	a.setIdentity(ident)
 	a.setMember(m)
 	return a.restored(m, r, st), nil
 }

@@ -24,7 +24,7 @@ var errHolds = errors.New("this node has containers or networks of its own")
 // clear readies a node that is in no cluster for one. It ends the hidden cluster of a node on its own, unless
 // something is in it. a.mu is held.
 func (a *Agent) clear(ctx context.Context) error {
-	if !a.ident.Solo {
+	if !a.identity().Solo {
 		return a.removeClusterFiles()
 	}
 	m, err := a.need(ctx)

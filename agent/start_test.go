@@ -62,7 +62,7 @@ func TestDataDirIsLocked(t *testing.T) {
 	b.lock.Close()
 	var id identity.Identity
 	f, err := os.ReadFile(identity.Path(cfg.DataDir))
-	if err != nil || json.Unmarshal(f, &id) != nil || id.NodeID != b.ident.NodeID {
+	if err != nil || json.Unmarshal(f, &id) != nil || id.NodeID != b.identity().NodeID {
 		t.Errorf("the identity on disk is %s, %v", f, err)
 	}
 }
