@@ -65,17 +65,13 @@ func (s *State) unnameTask(t *task) {
 	}
 }
 
-// newName refuses a name that reads as an address or that one of taken has but
+// newName refuses a name that valid rejects, or that one of taken has but
 // for its case.
-func (s *State) newName(kind, name string, taken func(string) (other string)) error {
+func (s *State) newName(kind, name string, valid func(kind, name string) error, taken func(string) (other string)) error {
 	if s.rules < 1 {
 		return nil
 	}
-	err := spec.ValidateNewName(kind, name)
-	if kind == "task" {
-		err = cmp.Or(s.validTaskName(name), spec.NewName{Kind: kind, Name: name}.Validate())
-	}
-	if err != nil {
+	if err := valid(kind, name); err != nil {
 		return failf(ErrInvalid, "%w", err)
 	}
 	if o := taken(name); o != "" {
@@ -100,7 +96,7 @@ func (s *State) checkServiceName(name string) error {
 	if err := spec.ValidateServiceName(name); err != nil && (s.rules >= 1 || strings.Contains(name, ".")) {
 		return failf(ErrInvalid, "%w", err)
 	}
-	return s.newName("service", name, func(name string) string {
+	return s.newName("service", name, spec.ValidateNewName, func(name string) string {
 		if s.svcFolds[strings.ToLower(name)] == 0 {
 			return ""
 		}
@@ -109,11 +105,13 @@ func (s *State) checkServiceName(name string) error {
 }
 
 func (s *State) checkNetworkName(name string) error {
-	return s.newName("network", name, func(name string) string { return folded(s.netNames, name) })
+	return s.newName("network", name, spec.ValidateNewName, func(name string) string { return folded(s.netNames, name) })
 }
 
+// checkTaskName checks a new name that has passed validTaskName.
 func (s *State) checkTaskName(name string) error {
-	return s.newName("task", name, func(name string) string {
+	noAddress := func(kind, name string) error { return spec.NewName{Kind: kind, Name: name}.Validate() }
+	return s.newName("task", name, noAddress, func(name string) string {
 		if s.taskFolds[strings.ToLower(name)] == 0 {
 			return ""
 		}
@@ -131,7 +129,7 @@ func (s *State) validTaskName(name string) error {
 
 // checkNodeName refuses a new name of the node with an ID.
 func (s *State) checkNodeName(name, id string) error {
-	return s.newName("node", name, func(name string) string {
+	return s.newName("node", name, spec.ValidateNewName, func(name string) string {
 		out := ""
 		for _, n := range s.nodes {
 			// A node that is down may share its name with its successor.

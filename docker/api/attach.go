@@ -81,7 +81,8 @@ func (s *Server) attaching(r *http.Request) (*session, prelude, error) {
 		}
 		run++ // 'docker start -a' attaches before it starts
 	}
-	once := c.Posted().Config != nil && c.Posted().Config.StdinOnce || c.GetDocker() == "" && run > c.GetRun()
+	posted := c.Posted()
+	once := posted.Config != nil && posted.Config.StdinOnce || c.GetDocker() == "" && run > c.GetRun()
 	x := &session{
 		id: c.GetId(), task: c, made: time.Now(), began: true, done: make(chan struct{}),
 		stdout: flag(r, "stdout"), stderr: flag(r, "stderr"),
@@ -90,8 +91,8 @@ func (s *Server) attaching(r *http.Request) (*session, prelude, error) {
 			Stdin: flag(r, "stdin") && c.GetSpec().GetStdin(), KeepInput: !once || !flag(r, "stdin"),
 		},
 	}
-	if h := c.Posted().HostConfig; h != nil && run > c.GetRun() {
-		x.start.Rows, x.start.Cols = int32(min(h.ConsoleSize[0], 1<<15)), int32(min(h.ConsoleSize[1], 1<<15))
+	if h := posted.HostConfig; h != nil && run > c.GetRun() {
+		x.start.Rows, x.start.Cols = consoleSize(h.ConsoleSize)
 	}
 	if x.detachKeys, err = detachKeys(r.FormValue("detachKeys")); err != nil {
 		return nil, nil, err

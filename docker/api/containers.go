@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -68,13 +67,7 @@ func (s *Server) containerInspect(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	// Asked again, for the networks that the node has.
-	nets := docker.Networks{}
-	own, err := s.c.Node.LocalTasks(ctx, connect.NewRequest(&shoalv1.LocalTasksRequest{Ref: c.GetId()}))
-	if err == nil {
-		nets = docker.NetworksOf(own.Msg.GetNetworks())
-	}
-	d, err := c.Inspect(s.networksOf(ctx, nets, c))
+	d, err := c.Inspect(s.networksOf(ctx, docker.NetworksOf(c.Networks), c))
 	if err != nil {
 		return err
 	}

@@ -123,7 +123,7 @@ func (s *Server) execCreate(w http.ResponseWriter, r *http.Request) error {
 	x := &session{id: spec.NewID() + spec.NewID(), task: t, made: time.Now(), done: make(chan struct{}),
 		start: &shoalv1.ExecRequest_Start{Task: t.Id, Command: spec.Texts(in.Cmd), Env: spec.Texts(in.Env), Dir: in.WorkingDir, User: in.User, Tty: in.Tty, Stdin: in.AttachStdin}}
 	if c := in.ConsoleSize; c != nil {
-		x.start.Rows, x.start.Cols = int32(min(c[0], 1<<15)), int32(min(c[1], 1<<15))
+		x.start.Rows, x.start.Cols = consoleSize(*c)
 	}
 	x.stdout, x.stderr = in.AttachStdout, in.AttachStderr
 	if x.detachKeys, err = detachKeys(in.DetachKeys); err != nil {
@@ -158,7 +158,7 @@ func (s *Server) execStart(w http.ResponseWriter, r *http.Request) error {
 		return status(http.StatusConflict, "exec command %s is already running or has ended", x.id)
 	}
 	if c := in.ConsoleSize; c != nil {
-		x.start.Rows, x.start.Cols = int32(min(c[0], 1<<15)), int32(min(c[1], 1<<15))
+		x.start.Rows, x.start.Cols = consoleSize(*c)
 	}
 	ctx := serving(r)
 	s.record(ctx, x.task, "exec_start: "+x.commandLine(), "execID", x.id)

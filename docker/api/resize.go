@@ -82,3 +82,9 @@ func (s *Server) containerResize(w http.ResponseWriter, r *http.Request) error {
 	w.WriteHeader(http.StatusOK)
 	return nil
 }
+
+// consoleSize limits the size that a client has posted to one that a terminal can have.
+func consoleSize(size [2]uint) (rows, cols int32) {
+	const most = 1 << 15
+	return int32(min(size[0], most)), int32(min(size[1], most))
+}

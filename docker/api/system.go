@@ -155,9 +155,9 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	host := machine.Describe()
-	out := system.Info{ID: m.Node.GetId(), Name: m.Node.GetName(), ServerVersion: engineVersion, DockerRootDir: m.DataDir, OSType: "linux", Architecture: docker.Arch(runtime.GOARCH), OperatingSystem: host.System, KernelVersion: host.Kernel,
-		NCPU: runtime.NumCPU(), MemTotal: host.Memory, Driver: "overlayfs", DriverStatus: [][2]string{}, LoggingDriver: "json-file", CgroupDriver: "cgroupfs", CgroupVersion: "1", SystemTime: time.Now().Format(time.RFC3339Nano),
+	host := m.GetMachine()
+	out := system.Info{ID: m.Node.GetId(), Name: m.Node.GetName(), ServerVersion: engineVersion, DockerRootDir: m.DataDir, OSType: "linux", Architecture: docker.Arch(runtime.GOARCH), OperatingSystem: host.GetSystem(), KernelVersion: host.GetKernel(),
+		NCPU: runtime.NumCPU(), MemTotal: host.GetMemory(), Driver: "overlayfs", DriverStatus: [][2]string{}, LoggingDriver: "json-file", CgroupDriver: "cgroupfs", CgroupVersion: "1", SystemTime: time.Now().Format(time.RFC3339Nano),
 		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true, IPv4Forwarding: true, Labels: []string{}, Warnings: m.Problems, DefaultRuntime: "runc",
 		Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}}, IndexServerAddress: "https://index.docker.io/v1/", SecurityOptions: []string{"name=seccomp,profile=builtin"},
 		Plugins: system.PluginsInfo{Volume: append([]string{"local"}, m.GetVolumePlugins()...),

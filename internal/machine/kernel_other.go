@@ -2,4 +2,7 @@
 
 package machine
 
-func kernel() (release string, memory int64) { return "", 0 }
+func kernel() string { return "" }
+
+// Memory returns 0: only nodes report their memory.
+func Memory() int64 { return 0 }

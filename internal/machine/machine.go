@@ -5,19 +5,26 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
 // Describe returns this machine. Without Linux, it has no kernel release and no memory.
 func Describe() *shoalv1.Machine {
-	m := &shoalv1.Machine{System: "Linux", Arch: runtime.GOARCH, Cpus: int32(runtime.NumCPU())}
-	m.Kernel, m.Memory = kernel()
+	return &shoalv1.Machine{
+		System: system(), Arch: runtime.GOARCH, Cpus: int32(runtime.NumCPU()), Kernel: kernel(), Memory: Memory(),
+	}
+}
+
+// system returns the name of the distribution.
+var system = sync.OnceValue(func() string {
+	found := "Linux"
 	b, _ := os.ReadFile("/etc/os-release") // some systems have none
 	for line := range strings.Lines(string(b)) {
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "PRETTY_NAME="); ok {
-			m.System = strings.ToValidUTF8(strings.Trim(name, `"'`), "?")
+			found = strings.ToValidUTF8(strings.Trim(name, `"'`), "?")
 		}
 	}
-	return m
-}
+	return found
+})

@@ -30,9 +30,12 @@ func tracked() (count, most int) {
 
 // findsNoRoom drops the packet if conntrack has no room for its connection.
 func (w *walk) findsNoRoom() bool {
+	if w.p.Untracked || w.ownOnly {
+		return false
+	}
 	count, most := tracked()
 	f, full := findings.Tracking(w.at.Label, count, most)
-	if !full || w.p.Untracked {
+	if !full {
 		return false
 	}
 	w.step("conntrack", "no room for the connection", "")

@@ -139,7 +139,7 @@ func (e *examination) walk(start trace.Place, from, to netip.Addr, proto string,
 	if err != nil || e.err != nil {
 		return ""
 	}
-	w := &walk{node: e.node, out: &shoalv1.TraceResponse{}, p: p, at: start}
+	w := &walk{node: e.node, out: &shoalv1.TraceResponse{}, p: p, at: start, ownOnly: true}
 	next := &hop{to: start}
 	if e.err = w.hop(&next); e.err == nil && next != nil && next.to == e.wire.Task {
 		e.err = w.hop(&next)

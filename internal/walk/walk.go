@@ -51,6 +51,7 @@ type walk struct {
 	// Of a namespace that its task owns.
 	mac     string     // to which the network sends the packet
 	entered netip.Addr // its destination as it came in
+	ownOnly bool       // only the task's own faults count
 	unsure  bool       // it was dropped, unless a rule that isn't understood has accepted it
 }
 

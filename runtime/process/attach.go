@@ -200,15 +200,20 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 		}
 	})
 	stopToo := context.AfterFunc(r.ctx, hangUp)
+	// pass copies the caller's input. Its end detaches a caller that leaves the program's input open.
+	pass := func(to io.Writer) error {
+		_, err := io.Copy(to, s.Stdin)
+		endInput(s.Stdin)
+		if s.KeepInput && err == nil {
+			detach(runtime.ErrDetached)
+		}
+		return err
+	}
 	if in != nil {
 		go func() { // ends with the caller's input, or with what is written to
 			var err error
 			if s.Stdin != nil && (t.Spec.Stdin || s.KeepInput) {
-				_, err = io.Copy(in, s.Stdin)
-				endInput(s.Stdin)
-				if s.KeepInput && err == nil {
-					detach(runtime.ErrDetached)
-				}
+				err = pass(in)
 			}
 			if a.tty == nil {
 				in.Close()
@@ -218,11 +223,7 @@ func (r *Runtime) Attach(ctx context.Context, id string, s runtime.AttachSpec) (
 			}
 		}()
 	} else if s.Stdin != nil && s.KeepInput {
-		go func() { // ends with the caller's input
-			if _, err := io.Copy(io.Discard, s.Stdin); err == nil {
-				detach(runtime.ErrDetached)
-			}
-		}()
+		go func() { _ = pass(io.Discard) }() // ends with the caller's input
 	}
 	if x != nil && t.Spec.TTY && s.Rows > 0 && s.Cols > 0 && a.Resize(s.Rows, s.Cols) != nil {
 		// Its terminal is made when it starts, which may be yet to come.

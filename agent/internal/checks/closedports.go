@@ -22,12 +22,12 @@ const (
 
 // closedPortFindings reports published ports that the host's firewall or routes close to all clients. A firewall
 // that looks at the client's address is taken to admit those that it should.
-func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) []doctor.Finding {
+func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, n trace.Node) []doctor.Finding {
 	if tracer == nil || v == nil {
 		return nil
 	}
 	client := someClient(v)
-	n, traced := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}, 0
+	traced := 0
 	var out []doctor.Finding
 	check := func(owner string, ports []spec.Port) {
 		for _, p := range ports[:min(len(ports), maxPortsOfOne, maxTracedPorts-traced)] {
@@ -66,11 +66,10 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View) 
 
 // closedRouteFindings reports the proxy's ports if the host's firewall closes them to all clients. Unlike published
 // ports, they lead to a program of the host.
-func closedRouteFindings(ctx context.Context, tracer trace.Walker, v *spec.View) (out []doctor.Finding) {
+func closedRouteFindings(ctx context.Context, tracer trace.Walker, v *spec.View, n trace.Node) (out []doctor.Finding) {
 	if tracer == nil || v == nil {
 		return nil
 	}
-	n := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}
 	for _, port := range []uint32{spec.HTTPPort, spec.HTTPSPort} {
 		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: spec.TCP, Src: someClient(v).String(),
 			SrcPort: 40000, Dst: v.Underlay.Addr.String(), DstPort: port}, n)

@@ -56,9 +56,10 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 		}
 	}
 	if out == nil {
-		out = append(f.tracedFindings(ctx, n), closedPortFindings(ctx, f.Tracer, n.View())...)
+		host := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}} // its rules are read once
+		out = append(f.tracedFindings(ctx, n, host), closedPortFindings(ctx, f.Tracer, n.View(), host)...)
 		if f.ServesRoutes != nil && f.ServesRoutes() {
-			out = append(out, closedRouteFindings(ctx, f.Tracer, n.View())...)
+			out = append(out, closedRouteFindings(ctx, f.Tracer, n.View(), host)...)
 		}
 	}
 	if out == nil {
@@ -72,7 +73,7 @@ const maxTraced = 16
 
 // tracedFindings reports rules of the host that drop what other nodes send, as 'shoal trace' finds
 // them: those that concern some nodes only, too.
-func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node) []doctor.Finding {
+func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node, host trace.Node) []doctor.Finding {
 	v := n.View()
 	if f.Tracer == nil || v == nil {
 		return nil
@@ -85,7 +86,6 @@ func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node) []doctor.F
 	if f.EncryptionPort != 0 && n.Assignment().Encryption().On() {
 		ports = append(ports, port{spec.UDP, f.EncryptionPort}, port{spec.UDP, f.EncryptionPort + 1})
 	}
-	host := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}}
 	var out []doctor.Finding
 	for i, p := range v.Peers {
 		if p.ID == n.Self.NodeID || i > maxTraced {

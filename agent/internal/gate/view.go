@@ -141,7 +141,7 @@ func (v viewLocal) Info(
 	}
 	is := resp.Msg
 	out := &shoalv1.InfoResponse{
-		Version: is.Version, Cluster: is.Cluster, Solo: is.Solo, ClusterLevel: is.ClusterLevel,
+		Version: is.Version, Cluster: is.Cluster, Solo: is.Solo, ClusterLevel: is.ClusterLevel, Machine: is.Machine,
 		Node: &shoalv1.NodeInfo{
 			Id: is.GetNode().GetId(), Name: is.GetNode().GetName(), Addr: is.GetNode().GetAddr(), Role: spec.RoleManager,
 		},

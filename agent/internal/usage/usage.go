@@ -8,19 +8,12 @@ import (
 	"strconv"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/machine"
 )
 
 // NodeMemory returns the memory of this machine, in bytes: sysinfo(2).
-var NodeMemory = sync.OnceValue(func() uint64 {
-	var si unix.Sysinfo_t
-	if unix.Sysinfo(&si) != nil {
-		return 0
-	}
-	return uint64(si.Totalram) * uint64(si.Unit)
-})
+var NodeMemory = sync.OnceValue(func() uint64 { return uint64(machine.Memory()) })
 
 // linkCounters are those of all links of a network namespace but lo.
 type linkCounters struct{ rxBytes, rxPackets, txBytes, txPackets, dropped uint64 }

@@ -18,14 +18,17 @@ import (
 type Container struct {
 	*shoalv1.Task
 	Life      *shoalv1.LocalTask
-	VolumeDir string // of its node; empty: not known
+	VolumeDir string             // of its node; empty: not known
+	Networks  []*shoalv1.Network // those that its node has sent with it
 }
 
 // Of returns the containers of a node's answer, newest first.
 func Of(resp *shoalv1.LocalTasksResponse) []Container {
 	var out []Container
 	for _, t := range resp.GetTasks() {
-		out = append(out, Container{Task: withoutInit(t.GetTask()), Life: t, VolumeDir: resp.GetVolumeDir()})
+		out = append(out, Container{
+			Task: withoutInit(t.GetTask()), Life: t, VolumeDir: resp.GetVolumeDir(), Networks: resp.GetNetworks(),
+		})
 	}
 	return out
 }
@@ -109,8 +112,8 @@ func Pick(all []Container, ref string) (Container, error) {
 	return all[slices.Index(tasks, t)], nil
 }
 
-// ImageID returns the digest of its image, if that can be told without the node's list of images.
-func (c Container) ImageID() string {
+// imageID returns the digest of its image, if that can be told without the node's list of images.
+func (c Container) imageID(posted Posted) string {
 	_, digest, _ := strings.Cut(c.Image(), "@")
-	return cmp.Or(c.Posted().ImageID, digest)
+	return cmp.Or(posted.ImageID, digest)
 }

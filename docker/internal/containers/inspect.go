@@ -42,7 +42,7 @@ func (c Container) Inspect(nets docker.Networks) (Inspect, error) {
 		return Inspect{}, err
 	}
 	posted := c.Posted()
-	d.Image, d.State, d.RestartCount, d.Mounts = c.ImageID(), c.state(), int(c.Life.GetRestarts()), c.mounts(t, posted)
+	d.Image, d.State, d.RestartCount, d.Mounts = c.imageID(posted), c.state(), int(c.Life.GetRestarts()), c.mounts(t, posted)
 	d.Args = append([]string{}, d.Args...)
 	if posted.Config != nil && posted.HostConfig != nil {
 		d.Config, d.HostConfig = posted.Config, withUpdates(posted.HostConfig, d.HostConfig, t.Spec)
