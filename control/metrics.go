@@ -25,7 +25,7 @@ var (
 		return prometheus.NewDesc("shoal_raft_"+name, help, nil, nil)
 	}
 	clusterDesc = func(name, help string, labels ...string) *prometheus.Desc {
-		return prometheus.NewDesc("shoal_cluster_"+name, help+" Only the leading manager tells.", labels, nil)
+		return prometheus.NewDesc("shoal_cluster_"+name, help+" Only the leader exports this metric.", labels, nil)
 	}
 	descLeader      = raftDesc("leader", "1: this manager leads the cluster.")
 	descLeaderKnown = raftDesc("leader_known", "1: this manager knows a leader.")

@@ -251,7 +251,8 @@ func (s *State) checkAddressesOf(old, sp spec.ServiceSpec) error {
 // That is the network of the tasks' default route.
 func (s *State) egressNetwork(sp spec.ServiceSpec) (string, error) {
 	if sp.Attaches() {
-		return "", failf(ErrInvalid, "service %s: attached containers have other ways out: leave out --egress", sp.Name)
+		return "", failf(ErrInvalid, "service %s: --egress doesn't apply to attached containers, "+
+			"because their runtime routes their outgoing traffic: leave out --egress", sp.Name)
 	}
 	for _, a := range sp.Networks {
 		switch n := s.networks[a.Network]; {

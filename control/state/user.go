@@ -13,7 +13,8 @@ import (
 
 // ChangeUser creates, changes or removes a user.
 type ChangeUser struct {
-	Create *spec.User `json:"create,omitempty" level:"12"` // with its invitation; instead of all else
+	// Create is a new user with an invitation. If it is set, leave the other fields empty.
+	Create *spec.User `json:"create,omitempty" level:"12"`
 
 	Ref     string `json:"ref,omitempty" level:"12"`
 	Version uint64 `json:"version,omitempty" level:"12"` // refuse with ErrConflict if it is another; 0: any

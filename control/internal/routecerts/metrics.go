@@ -15,12 +15,12 @@ const maxHostSeries = 1000
 
 var (
 	descStates = prometheus.NewDesc("shoal_cluster_certificates",
-		"Hosts of routes with HTTPS, by the state of their certificate. Only the leading manager tells.",
+		"Hosts of routes with HTTPS, by the state of their certificate. Only the leader exports this metric.",
 		[]string{"state"}, nil)
 	descExpiry = prometheus.NewDesc("shoal_cluster_certificate_expiry_timestamp_seconds",
-		"When the certificate of a host expires. Only the leading manager tells.", []string{"host"}, nil)
+		"When the certificate of a host expires. Only the leader exports this metric.", []string{"host"}, nil)
 	descOrders = prometheus.NewDesc("shoal_cluster_certificate_orders_total",
-		"Orders that this manager has made at an ACME directory, by result. Only the leading manager tells.",
+		"Orders that this manager has made at an ACME directory, by result. Only the leader exports this metric.",
 		[]string{"result"}, nil)
 )
 

@@ -13,27 +13,33 @@ type comparison struct {
 	run        string
 	table      string // how its first line begins
 	column     string
-	ours       string // how Shoal's row begins
-	theirs     string // "": the cell after Shoal's has the ratio
-	less       bool   // is better
+	// How the rows of Shoal and its peer begin. If one is "", the run has a ratio to that side, which this table takes.
+	ours, theirs string
+	less         bool // is better
 }
 
 const toDocker = "*direct, to Docker*"
 
 var comparisons = []comparison{
 	{"one TCP stream", "Docker's overlay", "overlay", "--fast-path auto", oneStream, toDocker, "", false},
+	{"one TCP stream, as on Linux 6.12", "Docker's overlay", "overlay", "--fast-path 6.12", oneStream, toDocker, "", false},
+	{"one TCP stream, as on Linux 6.1", "Docker's overlay", "overlay", "--fast-path 6.1 ", oneStream, toDocker, "", false},
+	{"one TCP stream, with rules", "Docker's overlay", "overlay", "--fast-path auto", oneStream, "with rules", "Docker", false},
 	{"new connections", "Docker's overlay", "overlay", "--fast-path auto", newConns, toDocker, "", false},
 	{"new connections, as on Linux 6.12", "Docker's overlay", "overlay", "--fast-path 6.12", newConns, toDocker, "", false},
 	{"new connections, as on Linux 6.1", "Docker's overlay", "overlay", "--fast-path 6.1 ", newConns, toDocker, "", false},
+	{"new connections, with rules", "Docker's overlay", "overlay", "--fast-path auto", newConns, "with rules", "Docker", false},
 	{"latency of a small request", "Docker's overlay", "overlay", "--fast-path auto", usualDelay, toDocker, "", true},
+	{"latency, with rules", "Docker's overlay", "overlay", "--fast-path auto", usualDelay, "with rules", "Docker", true},
 	{"small datagrams", "Docker's overlay", "overlay", "--fast-path auto", smallUDP, toDocker, "", false},
 	{"start of a container", "docker run", "containers", "a container", "s", "shoal run -d", "docker run -d", true},
 	{"DNS answers of a core", "CoreDNS, hosts", "names", "question", "answers per second of one core",
 		"the virtual IP, Shoal", "the virtual IP, CoreDNS, hosts", false},
-	{"failover of an address", "keepalived", "failover", "without", "median, s", "Shoal", "keepalived, `advert_int 1`", true},
-	{"failover of an address", "keepalived at 0.1 s", "failover", "without", "median, s", "Shoal", "keepalived, `advert_int 0.1`", true},
-	{"HTTPS requests of a core", "Traefik", "routes", "connections", "requests per CPU second", "HTTP/1.1, kept | Shoal", "HTTP/1.1, kept | Traefik", false},
-	{"HTTPS requests of a core", "HAProxy", "routes", "connections", "requests per CPU second", "HTTP/1.1, kept | Shoal", "HTTP/1.1, kept | HAProxy", false},
+	{"failover of an address", "keepalived", "failover", "without", "to Shoal", "", "keepalived, `advert_int 1`", true},
+	{"failover of an address", "keepalived at 0.1 s", "failover", "without", "to Shoal", "", "keepalived, `advert_int 0.1`", true},
+	{"HTTPS requests of a core", "Traefik", "routes", "connections", "to Shoal", "", "HTTP/1.1, kept | Traefik", false},
+	{"HTTPS requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/1.1, kept | HAProxy", false},
+	{"HTTP/2 requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/2, kept | HAProxy", false},
 	{"move of a volume", "tar", "volumes", "2 GB", "s", "`shoal volume move`", "`tar", true},
 }
 
@@ -49,7 +55,9 @@ func verdicts(runs map[string]string) (all []verdict) {
 		var times float64
 		if c.theirs == "" {
 			times = c.cell(runs[c.run], c.ours, 1)
-		} else if theirs := c.cell(runs[c.run], c.theirs, 0); theirs > 0 {
+		} else if theirs := c.cell(runs[c.run], c.theirs, 0); theirs > 0 && c.ours == "" {
+			times = 1 / theirs
+		} else if theirs > 0 {
 			times = c.cell(runs[c.run], c.ours, 0) / theirs
 		}
 		if times <= 0 {

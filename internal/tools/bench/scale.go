@@ -62,26 +62,20 @@ func (b *bench) scale(counts []int) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Print("| services, tasks | one more, to 1/1 running, s | ratio | its CPU of each agent, s | ratio | " +
-		"to its acknowledgement (0 replicas), s | idle agents, % of a core | leader, % | memory of an agent, MB |\n" +
-		"|---|---|---|---|---|---|---|---|---|\n")
-	var first cost
+	var rows []scaleRow
+	base := 0 // the first row with tasks: without any, the node also has to make the network
 	row := func(name string, flags ...string) error {
 		c, err := b.cost(name, nodes, flags)
-		if err != nil {
-			return err
-		}
-		if first.running == 0 {
-			first = c
-		}
-		fmt.Printf("| %s | %.2f | %.2f | %.3f | %.2f | %.2f | %.1f, %.1f | %.1f | %.0f |\n", name, c.running, c.running/first.running,
-			c.cpu, c.cpu/first.cpu, c.told, c.idle[1], c.idle[2], c.idle[0], c.memory)
-		return nil
+		rows = append(rows, scaleRow{name, c})
+		return err
 	}
 	api, have := client.New(nodes[0].Socket), 0
 	for _, n := range counts {
 		if err := b.fill(api, have, n); err != nil {
 			return err
+		}
+		if have == 0 && n > 0 {
+			base = len(rows)
 		}
 		have = max(have, n)
 		if err := row(fmt.Sprintf("%d, %d", n, min(n, scaleTasks))); err != nil {
@@ -93,8 +87,25 @@ func (b *bench) scale(counts []int) (err error) {
 			return err
 		}
 	}
-	fmt.Println()
+	printScale(rows, base)
 	return nil
+}
+
+type scaleRow struct {
+	name string
+	cost
+}
+
+// printScale prints the table of scale, with ratios to one of its rows.
+func printScale(rows []scaleRow, base int) {
+	fmt.Print("| services, tasks | one more, to 1/1 running, s | ratio | its CPU of each agent, s | ratio | " +
+		"to its acknowledgement (0 replicas), s | idle agents, % of a core | leader, % | memory of an agent, MB |\n" +
+		"|---|---|---|---|---|---|---|---|---|\n")
+	for _, r := range rows {
+		fmt.Printf("| %s | %.2f | %.2f | %.3f | %.2f | %.2f | %.1f, %.1f | %.1f | %.0f |\n", r.name, r.running,
+			r.running/rows[base].running, r.cpu, r.cpu/rows[base].cpu, r.told, r.idle[1], r.idle[2], r.idle[0], r.memory)
+	}
+	fmt.Println()
 }
 
 // with calls fn while the services of an extra exist.
