@@ -51,6 +51,7 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	c.GlobalFlags(root)
+	root.PersistentPreRun = c.Begin
 	root.SetFlagErrorFunc(cli.FlagError)
 	net := networkcmd.New(c)
 	addNodeCommands(c, root, net)

@@ -23,7 +23,7 @@ func New(c *cli.Env) *cobra.Command {
 // names completes the names of addresses.
 func names(c *cli.Env) cobra.CompletionFunc {
 	return c.Complete(func(ctx context.Context) (client.Names, error) {
-		all, err := c.API().Addresses(ctx)
+		all, err := c.Addresses(ctx)
 		out := client.Names{}
 		for _, a := range all {
 			out[a.GetId()] = a.GetName()
@@ -39,7 +39,7 @@ func remove(c *cli.Env) *cobra.Command {
 		Example: "  shoal address rm public",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.ForEach(args, func(ref string) error {
-				found, err := c.API().Addresses(cmd.Context(), ref)
+				found, err := c.Addresses(cmd.Context(), ref)
 				if err != nil {
 					return err
 				}

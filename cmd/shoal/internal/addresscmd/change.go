@@ -112,6 +112,7 @@ func update(c *cli.Env) *cobra.Command {
 		ValidArgsFunction: names(c),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := c.API().UpdateAddress(cmd.Context(), args[0], func(a *shoalv1.Address) error {
+				c.Found("address", args[0], a.GetId(), a.GetName())
 				a.Constraints = client.Without(a.GetConstraints(), oldConstraints)
 				for _, key := range oldLabels {
 					delete(a.GetLabels(), key)
@@ -151,7 +152,7 @@ connection is lost. The command prints the new holder.`,
 				return cli.UsageError(cmd, errors.New("give one address, and at most one node"))
 			}
 			ctx := cmd.Context()
-			found, err := c.API().Addresses(ctx, args[0])
+			found, err := c.Addresses(ctx, args[0])
 			if err != nil {
 				return err
 			}

@@ -92,7 +92,7 @@ func list(c *cli.Env) *cobra.Command {
 		Use: "ls", Short: "List floating addresses", Aliases: []string{"list"}, Args: cli.Exactly(0),
 		Example: "  shoal address ls\n  shoal address ls --filter name=public --format '{{.Holder}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := c.API().Addresses(cmd.Context())
+			all, err := c.Addresses(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -109,7 +109,7 @@ func inspect(c *cli.Env) *cobra.Command {
 		Args: cli.AtLeast(1), ValidArgsFunction: names(c),
 		Example: "  shoal address inspect --format '{{.Holders}}' public",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			found, err := c.API().Addresses(cmd.Context(), args...)
+			found, err := c.Addresses(cmd.Context(), args...)
 			if err != nil {
 				return err
 			}

@@ -25,6 +25,7 @@ type Env struct {
 	client      *client.Client
 	context     string // of --context
 	socketGiven func() bool
+	notes       prefixNotes
 }
 
 // API returns the client of the agent that the flags or the context choose.
@@ -46,17 +47,32 @@ func (c *Env) Local() shoalv1connect.LocalClient { return c.API().Local }
 
 // Nodes returns the named nodes, or all of them, and their names by ID.
 func (c *Env) Nodes(ctx context.Context, refs ...string) ([]*shoalv1.NodeInfo, client.Names, error) {
-	return c.API().Nodes(ctx, refs...)
+	found, names, err := c.API().Nodes(ctx, refs...)
+	FoundEach(c, "node", refs, found)
+	return found, names, err
 }
 
 // Networks returns the named networks, or all of them, and their names by ID.
 func (c *Env) Networks(ctx context.Context, refs ...string) ([]*shoalv1.Network, client.Names, error) {
-	return c.API().Networks(ctx, refs...)
+	found, names, err := c.API().Networks(ctx, refs...)
+	FoundEach(c, "network", refs, found)
+	return found, names, err
 }
 
 // Services returns the named services, or all of them.
 func (c *Env) Services(ctx context.Context, refs ...string) ([]*shoalv1.Service, error) {
-	return c.API().Services(ctx, refs...)
+	found, err := c.API().Services(ctx, refs...)
+	for i := range min(len(refs), len(found)) {
+		c.FoundService(refs[i], found[i])
+	}
+	return found, err
+}
+
+// Addresses returns the named floating addresses, or all of them.
+func (c *Env) Addresses(ctx context.Context, refs ...string) ([]*shoalv1.Address, error) {
+	found, err := c.API().Addresses(ctx, refs...)
+	FoundEach(c, "address", refs, found)
+	return found, err
 }
 
 // Tasks returns the tasks that req selects.
@@ -66,12 +82,16 @@ func (c *Env) Tasks(ctx context.Context, req *shoalv1.ListTasksRequest) ([]*shoa
 
 // Task finds a task by name or ID.
 func (c *Env) Task(ctx context.Context, ref string) (*shoalv1.Task, error) {
-	return c.API().Task(ctx, ref)
+	t, err := c.API().Task(ctx, ref)
+	c.Found("task", ref, t.GetId(), t.GetName())
+	return t, err
 }
 
 // RunningTask finds a task as [client.Client.RunningTask] does.
 func (c *Env) RunningTask(ctx context.Context, ref string) (*shoalv1.Task, error) {
-	return c.API().RunningTask(ctx, ref)
+	t, err := c.API().RunningTask(ctx, ref)
+	c.Found("task", ref, t.GetId(), t.GetName())
+	return t, err
 }
 
 // Self returns the ID of the node whose agent answers, or "" while it is in no cluster.

@@ -27,6 +27,8 @@ restarted, and connections over their other networks continue.`,
 			if err != nil {
 				return err
 			}
+			c.Found("task", args[1], resp.Msg.Task.GetId(), resp.Msg.Task.GetName())
+			c.FoundService(args[1], resp.Msg.Service)
 			defer c.Progress("Waiting for the nodes")()
 			return unconfirmed(c.API().AwaitConnected(cmd.Context(), nets[0].Id, resp.Msg))
 		}}
@@ -48,6 +50,8 @@ func netDisconnect(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			c.Found("task", args[1], resp.Msg.Task.GetId(), resp.Msg.Task.GetName())
+			c.FoundService(args[1], resp.Msg.Service)
 			defer c.Progress("Waiting for the nodes")()
 			return unconfirmed(c.API().AwaitDisconnected(cmd.Context(), nets[0].Id, resp.Msg))
 		}}

@@ -52,6 +52,7 @@ replica has to stay because no other node has room.`,
 			if err != nil {
 				return err
 			}
+			c.Found("node", args[0], resp.Msg.Node.GetId(), resp.Msg.Node.GetName())
 			if role == spec.RoleManager {
 				if err := awaitVoter(cmd.Context(), c, resp.Msg.Node, voterWait); err != nil {
 					return err
@@ -145,6 +146,7 @@ func nodeRole(c *cli.Env, verb, role string) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				c.Found("node", a, resp.Msg.Node.GetId(), resp.Msg.Node.GetName())
 				if role == spec.RoleManager {
 					if err := awaitVoter(cmd.Context(), c, resp.Msg.Node, voterWait); err != nil {
 						return err

@@ -44,7 +44,9 @@ func blobCmd(c *cli.Env, k spec.BlobKind, short string) *cobra.Command {
 
 // Find returns the named secrets or configs, or all of them, with the data of configs.
 func Find(c *cli.Env, cmd *cobra.Command, k spec.BlobKind, refs ...string) ([]*shoalv1.Blob, error) {
-	return listBlobs(c, cmd, connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(k), Refs: refs}))
+	found, err := listBlobs(c, cmd, connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(k), Refs: refs}))
+	cli.FoundEach(c, string(k), refs, found)
+	return found, err
 }
 
 // blobNames lists all secrets or configs without their data, which takes long over a slow

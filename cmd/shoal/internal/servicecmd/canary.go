@@ -54,6 +54,7 @@ and the old replicas are replaced by the service's update policy.`,
 			if err != nil {
 				return err
 			}
+			c.FoundService(args[0], s)
 			fmt.Fprintln(c.Out, s.GetSpec().GetName())
 			if detach {
 				return nil

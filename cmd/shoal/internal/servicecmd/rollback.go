@@ -32,6 +32,7 @@ func revert(ctx context.Context, c *cli.Env, ref string, detach, quiet bool) err
 	if err != nil {
 		return err
 	}
+	c.FoundService(ref, resp.Msg.Service)
 	fmt.Fprintln(c.Out, resp.Msg.Service.GetSpec().GetName())
 	if detach {
 		return nil
@@ -55,6 +56,7 @@ the service's update policy.`,
 				if err != nil {
 					return err
 				}
+				c.FoundService(ref, resp.Msg.Service)
 				fmt.Fprintln(c.Out, resp.Msg.Service.GetSpec().GetName())
 				begun = append(begun, resp.Msg.Service)
 			}

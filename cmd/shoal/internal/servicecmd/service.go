@@ -44,6 +44,7 @@ func svcScale(c *cli.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				c.FoundService(ch.ref, svc)
 				fmt.Fprintf(c.Out, "%s scaled to %d\n", ch.ref, ch.n)
 				scaled = append(scaled, svc)
 			}
@@ -59,7 +60,11 @@ func svcRm(c *cli.Env) *cobra.Command {
 		ValidArgsFunction: c.Complete(c.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.ForEach(args, func(ref string) error {
-				return c.API().RemoveService(cmd.Context(), ref)
+				found, err := c.Services(cmd.Context(), ref)
+				if err != nil {
+					return err
+				}
+				return c.API().RemoveService(cmd.Context(), found[0].GetId())
 			})
 		}}
 }

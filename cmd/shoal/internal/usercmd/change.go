@@ -110,6 +110,11 @@ role than deploy takes the stacks and grants away. Running services keep what th
 			if err := s.change(u, oldStacks, oldGrants); err != nil {
 				return cli.UsageError(cmd, err)
 			}
+			for _, ref := range req.RemoveKeys {
+				for _, k := range u.Keys {
+					c.Found("key", ref, k.Id, k.Device)
+				}
+			}
 			req.Ref, req.Version, req.User, req.ExpiresMs = u.Id, u.Version, u, s.expires.Milliseconds()
 			resp, err := c.Control().UpdateUser(cmd.Context(), connect.NewRequest(req))
 			if err == nil && req.Invite {

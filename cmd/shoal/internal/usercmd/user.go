@@ -30,6 +30,7 @@ func find(ctx context.Context, c *cli.Env, refs ...string) ([]*shoalv1.User, err
 	if err != nil {
 		return nil, err
 	}
+	cli.FoundEach(c, "user", refs, resp.Msg.Users)
 	return resp.Msg.Users, nil
 }
 
@@ -152,7 +153,16 @@ func remove(c *cli.Env) *cobra.Command {
 		Use: "rm USER [USER...]", Short: "Remove users, and end what they have open", Aliases: []string{"remove"},
 		Args: cli.AtLeast(1), ValidArgsFunction: names(c), Example: "  shoal user rm shop-team",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// Only admins may look users up. Others get one refusal, that of the removal.
+			login, err := c.Control().ShowLogin(cmd.Context(), connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+			if client.IsRetryable(err) {
+				return err
+			}
+			admin := err == nil && (login.Msg.User == nil || login.Msg.User.Role == spec.RoleAdmin)
 			return c.ForEach(args, func(ref string) error {
+				if admin {
+					_, _ = find(cmd.Context(), c, ref) // names the user; the removal meets the same errors
+				}
 				_, err := c.Control().RemoveUser(cmd.Context(), connect.NewRequest(&shoalv1.RemoveUserRequest{Ref: ref}))
 				return err
 			})

@@ -43,6 +43,8 @@ the move out, so it continues if you interrupt this command.`,
 			if err != nil {
 				return err
 			}
+			c.Found("node", req.From, move.GetFrom(), move.GetFromName())
+			c.Found("node", req.To, move.GetTo(), move.GetToName())
 			if !detach && !req.Cancel {
 				view := converge.NewMoveView(c, quiet)
 				if err := view.End(c.API().AwaitMove(cmd.Context(), move, view.Show)); err != nil {
