@@ -229,6 +229,12 @@ func everyKind(c *cluster) {
 		c.must(Command{ChangeCertificates: &ChangeCertificates{}})
 		refuse(Command{ChangeAddress: &ChangeAddress{Ref: "nosuch", Remove: true}})
 	}
+	if c.level >= 12 {
+		record := AuditRecord{Entry: spec.AuditEntry{User: "root", Action: "user create", Object: "ann"}}
+		ann := &spec.User{ID: c.id("user"), Name: "ann", Role: spec.RoleView, Invitation: []byte("1")}
+		c.must(Command{ChangeUser: &ChangeUser{Create: ann}, Audit: &record})
+		c.must(Command{RecordAudit: &RecordAudit{Entries: []AuditRecord{record}}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {
