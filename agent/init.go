@@ -38,7 +38,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		return connect.NewResponse(&shoalv1.InitResponse{}), nil
 	}
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
-		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.identity().Cluster.ID)
+		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
 	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Created: time.Now().UnixMilli()}
 	if cluster.SubnetSize == 0 {

@@ -32,7 +32,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	}
 	defer a.mu.Unlock()
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
-		return nil, apierr.Precondition("this node is already in cluster %s: run 'shoal leave' first", a.identity().Cluster.ID)
+		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
 	r := req.Msg
 	switch r.Role {

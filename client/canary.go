@@ -13,6 +13,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -152,7 +154,7 @@ func (a *awaitedCanary) stuck(s *shoalv1.Service, tasks []*shoalv1.Task) error {
 // WithoutWeights returns the fault of a node whose kernel can't give a service's replicas weights, or nil.
 func WithoutWeights(s *shoalv1.Service) *shoalv1.NodeFault {
 	for _, f := range s.GetFaults() {
-		if strings.Contains(f.Message, spec.NeedsScheduler) {
+		if causeof.Fault(f).Code == cause.NoScheduler {
 			return f
 		}
 	}

@@ -3,11 +3,12 @@ package client
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -36,8 +37,8 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 		}
 		if t := stuck(of[s.Id]); t != nil {
 			p := ServiceProblem{s, t, oneLine(Reason(t)), serviceHint(s.GetSpec().GetName(), t)}
-			if cause, choices, ok := Unplaced(t); ok {
-				p.Reason, p.Hint = cause, choices
+			if why, choices, ok := Unplaced(t); ok {
+				p.Reason, p.Hint = why, choices
 			}
 			out = append(out, p)
 		}
@@ -50,23 +51,23 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 
 // Unplaced returns why the managers find no node for a task, and what its user can do. It returns
 // false for other tasks, and if the managers name no choices.
-func Unplaced(t *shoalv1.Task) (cause, choices string, ok bool) {
+func Unplaced(t *shoalv1.Task) (why, choices string, ok bool) {
 	if t.GetStatus().GetState() != spec.TaskPending.String() {
 		return "", "", false
 	}
-	return strings.Cut(oneLine(t.GetStatus().GetMessage()), spec.BeforeChoices)
+	if c := causeof.Task(t); c.Arg(cause.Choices) != "" {
+		return oneLine(cause.Headline(c)), oneLine(c.Arg(cause.Choices)), true
+	}
+	return oneLine(t.GetStatus().GetMessage()), "", false
 }
-
-// lostNode finds the node in the managers' message about a lost task.
-var lostNode = regexp.MustCompile(`^node (\S+) is down$`)
 
 // lostWith returns the name of the node that went down with a task; "" for other tasks.
 func lostWith(t *shoalv1.Task) string {
 	if t.GetStatus().GetState() != spec.TaskLost.String() {
 		return ""
 	}
-	if m := lostNode.FindStringSubmatch(t.GetStatus().GetMessage()); m != nil {
-		return m[1]
+	if c := causeof.Task(t); c.Code == cause.NodeDown {
+		return c.Arg(cause.Node)
 	}
 	return ""
 }
@@ -109,7 +110,7 @@ func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 			continue
 		}
 		switch _, _, unplaced := Unplaced(t); {
-		case unplaced || strings.HasPrefix(st.GetMessage(), spec.WaitsForData):
+		case unplaced || causeof.Task(t).Code == cause.WaitsForData:
 			return t
 		case Ended(t):
 			if failed == nil || t.CreatedMs > failed.CreatedMs {

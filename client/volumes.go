@@ -13,6 +13,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -253,17 +256,18 @@ func Note(t *shoalv1.Task) string {
 }
 
 // WaitsForData splits the message of a replica that waits for its data into the cause, and the user's choices. It
-// returns false for any other message.
-func WaitsForData(message string) (cause, choices string, ok bool) {
-	if !strings.HasPrefix(message, spec.WaitsForData) {
+// returns false for any other message. From feature level 13 on, the task's status has both in its cause.
+func WaitsForData(message string) (why, choices string, ok bool) {
+	c := oldtext.Task(spec.Cause{}, message)
+	if c.Code != cause.WaitsForData {
 		return "", "", false
 	}
-	return strings.Cut(message, spec.BeforeChoices)
+	return cause.Headline(c), c.Arg(cause.Choices), c.Arg(cause.Choices) != ""
 }
 
 // unknownCall reports whether the agent or the leader is too old for a call.
 func unknownCall(err error) bool {
 	code := connect.CodeOf(err)
 	return code == connect.CodeUnimplemented ||
-		code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "runs an older version")
+		code == connect.CodeFailedPrecondition && causeof.Error(err).Code == cause.OlderVersion
 }

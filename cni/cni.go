@@ -29,6 +29,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -110,7 +112,7 @@ func codeOf(err error) uint {
 	switch {
 	case !errors.As(err, &called):
 		return types.ErrInternal
-	case client.IsRetryable(err), called.Code() == connect.CodeAborted, strings.HasSuffix(called.Message(), "try again in a moment"):
+	case client.IsRetryable(err), called.Code() == connect.CodeAborted, causeof.Error(err).Code == cause.TryAgain:
 		return types.ErrTryAgainLater
 	case slices.Contains([]connect.Code{connect.CodeInvalidArgument, connect.CodeNotFound}, called.Code()):
 		return types.ErrInvalidNetworkConfig

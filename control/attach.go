@@ -13,6 +13,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -67,7 +69,7 @@ func (s *service) ChangeAttached(ctx context.Context, req *connect.Request[shoal
 // is apart from that of reports, which must not wait for containers.
 func (m *Manager) spendAttaching(ctx context.Context, node string) error {
 	if !m.attaching.budgets.take(ctx, node, attachRate, attachBurst) {
-		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("this node changes more than %d containers a second: try again in a moment", attachRate))
+		return rpcerr.New(connect.CodeResourceExhausted, cause.Errorf(cause.TryAgain, "this node changes more than %d containers a second: try again in a moment", attachRate))
 	}
 	return nil
 }

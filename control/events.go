@@ -5,13 +5,14 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 )
 
 func wireEvents(events []state.Event) (out []*shoalv1.Event) {
 	for _, e := range events {
-		out = append(out, &shoalv1.Event{Type: e.Type, Action: e.Action, Id: e.ID, Name: e.Name, Attributes: e.Attributes})
+		out = append(out, &shoalv1.Event{Type: e.Type, Action: e.Action, Id: e.ID, Name: e.Name, Attributes: e.Attributes, Cause: api.Cause(e.Cause)})
 	}
 	return out
 }

@@ -25,7 +25,7 @@ func (m *Manager) finds(node string, reported map[string]*findings.Finding) {
 	}
 	for id, f := range reported {
 		if f != nil && len(now) < findings.MaxReported && len(id) <= maxFault {
-			now[id] = &findings.Finding{Kind: clip(f.Kind, maxFault), Message: clip(f.Message, maxFault), Hint: clip(f.Hint, maxFault), Target: clip(f.Target, maxFault), Early: f.Early}
+			now[id] = &findings.Finding{Kind: clip(f.Kind, maxFault), Message: clip(f.Message, maxFault), Hint: clip(f.Hint, maxFault), Target: clip(f.Target, maxFault), Early: f.Early, NoSocket: f.NoSocket}
 		}
 	}
 	m.mu.Lock()
@@ -63,10 +63,10 @@ func (m *Manager) nodeFindings(st *state.State, n spec.Node) []*findings.Finding
 			if t.Node != n.ID || !t.Live() {
 				return
 			}
-			f.Subject, id = "task "+t.Name, t.Service
+			f.Subject, f.Task, id = "task "+t.Name, t.Name, t.Service
 		}
 		if v, ok := st.ServiceByID(id); ok {
-			f.Subject = "service " + v.Spec.Name
+			f.Subject, f.Task = "service "+v.Spec.Name, ""
 		}
 		if f.Subject != "" && !f.Early {
 			out = append(out, f)

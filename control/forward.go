@@ -22,6 +22,8 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -342,7 +344,7 @@ func (f *Forwarder) olderLeader(path, addr string) error {
 	if len(behind) > 0 {
 		err = fmt.Errorf("the leader at %s runs an older version, which doesn't support %s; this node has feature level %d, and the cluster is at level %d, as %s: upgrade shoal there", addr, what, state.Level, level, behind)
 	}
-	return connect.NewError(connect.CodeFailedPrecondition, err)
+	return rpcerr.New(connect.CodeFailedPrecondition, cause.Wrap(cause.New(cause.OlderVersion), err))
 }
 
 // findLeader returns the leader's address. If no manager knows it, the address is empty, and

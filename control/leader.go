@@ -232,7 +232,7 @@ func (m *Manager) faultsByObject(st *state.State) map[string][]*shoalv1.NodeFaul
 	out := map[string][]*shoalv1.NodeFault{}
 	for _, n := range st.NodesWhere(func(n *spec.Node) bool { return n.Status == spec.NodeReady && m.faults[n.ID] != nil }) {
 		for _, f := range m.faults[n.ID] {
-			out[f.Object] = append(out[f.Object], &shoalv1.NodeFault{Node: n.Name, Message: f.Message})
+			out[f.Object] = append(out[f.Object], &shoalv1.NodeFault{Node: n.Name, Message: f.Message, Cause: f.Cause})
 		}
 	}
 	return out

@@ -8,6 +8,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -80,11 +82,12 @@ func (m *Manager) allowed(c state.Command) (int, error) {
 	if needs <= level {
 		return level, nil
 	}
-	waits := "which it is about to reach: try again in a moment"
+	why, waits := cause.TryAgain, "which it is about to reach: try again in a moment"
 	if len(behind) > 0 {
-		waits = "as " + behind.String() + ": upgrade shoal there"
+		why, waits = cause.Other, "as "+behind.String()+": upgrade shoal there"
 	}
-	return 0, connect.NewError(connect.CodeFailedPrecondition, &levelError{fmt.Errorf("%s needs all managers at feature level %d, and the cluster is at level %d, %s", what, needs, level, waits)})
+	return 0, rpcerr.New(connect.CodeFailedPrecondition, cause.Wrap(cause.New(why),
+		&levelError{fmt.Errorf("%s needs all managers at feature level %d, and the cluster is at level %d, %s", what, needs, level, waits)}))
 }
 
 // levelError is a refusal that an upgrade of managers ends.

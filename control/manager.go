@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -580,7 +581,7 @@ func rpcError(err error) error {
 			code = k.code
 		}
 	}
-	return connect.NewError(code, err)
+	return rpcerr.New(code, err)
 }
 
 // Handler serves the Control service. On a manager that does not lead every call

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -581,6 +582,7 @@ func bounded(fs []*shoalv1.ReportRequest_Fault) []*shoalv1.ReportRequest_Fault {
 	for _, f := range fs {
 		f.Object = f.Object[:min(len(f.Object), maxFault)]
 		f.Message = clip(f.Message, maxFault)
+		f.Cause = api.Cause(cause.Bounded(api.ToCause(f.Cause)))
 	}
 	return fs
 }
@@ -643,11 +645,13 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	}
 	if len(r.Tasks) > 0 {
 		cmd := &state.ReportTasks{Node: r.Node, Now: time.Now().UnixMilli(), Tasks: map[string]spec.TaskStatus{}}
+		level := s.m.level()
 		for id, t := range r.Tasks {
 			st, err := api.ToTaskStatus(t)
 			if err != nil {
 				return nil, invalid(fmt.Errorf("task %s: %w", id, err))
 			}
+			st.Cause = cause.At(level, cause.Bounded(st.Cause))
 			cmd.Tasks[id] = st
 		}
 		if s.m.ownTasks(cmd); len(cmd.Tasks) > 0 {

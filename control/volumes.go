@@ -78,7 +78,7 @@ func (s *service) ListVolumes(_ context.Context, req *connect.Request[shoalv1.Li
 			resp.Moves = append(resp.Moves, s.moveInfo(st, m))
 		}
 		for _, w := range st.VolumeWarnings() {
-			resp.Warnings = append(resp.Warnings, &shoalv1.VolumeWarning{Kind: w.Kind, Volume: w.Volume, Service: w.Service,
+			resp.Warnings = append(resp.Warnings, &shoalv1.VolumeWarning{Kind: w.Kind, Volume: w.Volume, Service: w.Service, Slot: int32(w.Slot),
 				Node: w.Node, Message: w.Message, Hint: w.Hint})
 		}
 		if req.Msg.Drain == "" {

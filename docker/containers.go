@@ -15,6 +15,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -130,7 +132,7 @@ func ContainerInspect(w *shoalv1.Task, services client.Names, nets Networks) (co
 // containerOf is ContainerInspect for a message w that has been read as t.
 func containerOf(w *shoalv1.Task, t spec.Task, services client.Names, nets Networks) container.InspectResponse {
 	status := ContainerState(w)
-	state := &container.State{Status: container.ContainerState(status), Running: status == "running" || status == "paused", Paused: status == "paused", Pid: max(t.Status.PID, 0), ExitCode: t.Status.ExitCode, OOMKilled: strings.Contains(t.Status.Message, "out of memory"),
+	state := &container.State{Status: container.ContainerState(status), Running: status == "running" || status == "paused", Paused: status == "paused", Pid: max(t.Status.PID, 0), ExitCode: t.Status.ExitCode, OOMKilled: causeof.Task(w).Code == cause.OutOfMemory,
 		StartedAt: Time(t.Created), FinishedAt: Time(0)}
 	if t.Status.State.Ended() {
 		state.FinishedAt, state.Error = Time(t.Status.At), t.Status.Message

@@ -16,6 +16,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -144,7 +146,7 @@ func NetworkView(w *shoalv1.Network, tasks []*shoalv1.Task) (Object, error) {
 // ContainerState is a task's state as a container's.
 func ContainerState(t *shoalv1.Task) string {
 	switch st, _ := spec.ParseTaskState(t.GetStatus().GetState()); {
-	case st.Ended() && t.Run == 0 && t.GetStatus().GetMessage() == spec.NeverStarted:
+	case st.Ended() && t.Run == 0 && causeof.Task(t).Code == cause.NeverStarted:
 		return "created"
 	case st.Ended():
 		return "exited"

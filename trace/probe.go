@@ -1,11 +1,14 @@
 package trace
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/findings"
 )
 
@@ -73,6 +76,7 @@ func (c Cluster) cross(ctx context.Context, p *Path, l leg, req *shoalv1.TraceRe
 	}
 	p.To, p.Warning = c.owner(req.Dst, c.nodeName(l.to)), ""
 	p.Verdict, p.Hint = "lost: "+f.Message, f.Hint
+	p.Cause = cause.New(cause.PathBlocked, cause.Nodes, cause.List(c.nodeName(l.from), c.nodeName(l.to)))
 	p.Steps = append(p.Steps, Step{Node: c.nodeName(l.from), Where: "host", At: "probe", Text: "no answer from " + c.nodeName(l.to)})
 
 	// The way there is open on both nodes, but a firewall of theirs may drop the replies.
@@ -89,6 +93,7 @@ func (c Cluster) cross(ctx context.Context, p *Path, l leg, req *shoalv1.TraceRe
 		}
 		if r, err := c.Walk(ctx, reply.node, reply.req); err == nil && hostDrops(r) {
 			p.Verdict, p.Hint = fmt.Sprintf("replies are %s at %s: %s", r.End, c.nodeName(reply.node), r.Reason), r.Hint
+			p.Cause = cmp.Or(causeof.Trace(r), p.Cause)
 			break
 		}
 	}

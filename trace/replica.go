@@ -7,6 +7,9 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
@@ -29,13 +32,13 @@ func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *
 	}
 	for _, s := range c.Services {
 		vip := slices.ContainsFunc(s.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, resp.Dst) })
-		if vip && resp.Choices == 0 && strings.HasPrefix(last.Where, "network ") {
+		if vip && resp.Choices == 0 && (last.InNetwork || oldtext.InNetwork(last.Where)) {
 			c.noReplica(p, s, node)
 			return
 		}
 	}
 	// Ports of the modes host and local have a load balancer of their own, at the network's egress link.
-	if last.At == reserved.Input && resp.End == Refused && !strings.HasPrefix(resp.Reason, HostFirewall) && c.toNode(req) {
+	if last.At == reserved.Input && resp.End == Refused && p.Cause.Code != cause.HostFirewall && c.toNode(req) {
 		c.unpublished(p, node, req)
 	}
 }
@@ -79,13 +82,14 @@ func (c Cluster) unpublished(p *Path, node string, req *shoalv1.TraceRequest) {
 		why, hint = c.whyNone(s, here)
 	}
 	p.Verdict, p.Hint = fmt.Sprintf("refused at %s: service %s publishes port %d in mode %s, and %s", node, s.Spec.Name, port.Published, port.Mode, why), hint
+	p.Cause = cause.New(cause.NoReplica)
 }
 
 // fault fails a path if its node has reported that it can't publish a service's port. It returns whether it has.
 func (c Cluster) fault(p *Path, node string, s *shoalv1.Service, port *shoalv1.Port) bool {
-	name := "port " + findings.Target(uint16(port.GetPublished()), port.GetProtocol())
 	for _, f := range s.GetFaults() {
-		if f.Node == node && strings.Contains(f.Message, name) {
+		if why := causeof.Fault(f); f.Node == node && cause.IsAt(why, uint16(port.GetPublished()), port.GetProtocol()) {
+			p.Cause = why
 			p.Reaches, p.Verdict = false, fmt.Sprintf("misses service %s at %s: %s", s.Spec.Name, node, f.Message)
 			p.Hint = "the other nodes publish the port: see 'shoal svc ps " + s.Spec.Name + "'"
 			return true
@@ -98,7 +102,7 @@ func (c Cluster) fault(p *Path, node string, s *shoalv1.Service, port *shoalv1.P
 func (c Cluster) noReplica(p *Path, s *shoalv1.Service, node string) {
 	why, hint := c.whyNone(s, c.running(s.Id))
 	p.Verdict = fmt.Sprintf("refused at %s: the virtual IP of %s has no replica behind it: %s", node, s.Spec.Name, why)
-	p.Hint, p.To = hint, s.Spec.Name
+	p.Hint, p.To, p.Cause = hint, s.Spec.Name, cause.New(cause.NoReplica)
 }
 
 // whyNone says why none of some tasks of a service takes connections, in the words of 'shoal svc ps' and doctor.

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -164,7 +165,7 @@ func (c Cluster) byEntry(
 		if err != nil {
 			return nil, err
 		}
-		if !strings.HasSuffix(p.Verdict, Unused) {
+		if p.Cause.Code != cause.UnusedReplica {
 			p.Steps, p.Doubts = slices.Concat(first.Steps, p.Steps), slices.Concat(first.Doubts, p.Doubts)
 			res.Paths = append(res.Paths, p)
 		}
@@ -172,7 +173,7 @@ func (c Cluster) byEntry(
 	if len(res.Paths) == 0 {
 		why, hint := c.whyNone(&shoalv1.Service{Id: route.GetServiceId(),
 			Spec: &shoalv1.ServiceSpec{Name: route.GetService()}}, tasks)
-		res.Paths = []Path{{To: route.GetService(), Steps: first.Steps, Hint: hint,
+		res.Paths = []Path{{To: route.GetService(), Steps: first.Steps, Hint: hint, Cause: cause.New(cause.NoReplica),
 			Verdict: fmt.Sprintf("the proxy of %s answers 503 for service %s: %s", node, route.GetService(), why)}}
 	}
 	res.sum(route.GetService())

@@ -18,6 +18,9 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -48,6 +51,8 @@ type Step struct {
 	At    string `json:"at"`    // hook or device
 	Text  string `json:"text"`
 	Rule  string `json:"rule,omitempty"`
+	// Kind is "mark" or "accept" if a rule only marks or accepts the packet.
+	Kind string `json:"kind,omitempty"`
 }
 
 // Path is the way of one packet. There are several if a load balancer selects the replica.
@@ -59,9 +64,15 @@ type Path struct {
 	To      string   `json:"to,omitempty"` // the task, or node, where it ends
 	Steps   []Step   `json:"steps"`
 	Doubts  []string `json:"doubts,omitempty"` // rules that may drop it, which can't be told
+	// Cause says why the packet doesn't arrive.
+	Cause spec.Cause `json:"cause,omitzero"`
 
-	source string // the packet's source address at its end
+	reached string // the receiver, as the verdict names it
+	source  string // the packet's source address at its end
 }
+
+// reach gives a path the verdict that its packet arrives.
+func (p *Path) reach(receiver string) { p.reached, p.Verdict = receiver, "reaches "+receiver }
 
 // Result is the answer to a trace.
 type Result struct {
@@ -73,11 +84,14 @@ type Result struct {
 	Warning     string `json:"warning,omitempty"` // what is wrong although it arrives; Verdict ends with it
 	Hint        string `json:"hint,omitempty"`
 	Paths       []Path `json:"paths"`
+	// Cause is that of the first path that fails.
+	Cause spec.Cause `json:"cause,omitzero"`
 }
 
 // no makes the result of a packet that isn't even sent.
 func (r Result) no(hint, format string, args ...any) *Result {
 	r.Verdict, r.Hint, r.Paths = fmt.Sprintf(format, args...), hint, []Path{}
+	r.Cause = cause.New(cause.Other)
 	return &r
 }
 
@@ -513,7 +527,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			return p, nil
 		}
 		for _, s := range resp.Steps {
-			p.Steps = append(p.Steps, Step{node, s.Where, s.At, s.Text, s.Rule})
+			p.Steps = append(p.Steps, Step{node, s.Where, s.At, s.Text, s.Rule, cmp.Or(s.Kind, oldtext.StepKind(s.Text))})
 		}
 		for _, d := range resp.Doubts {
 			p.Doubts = append(p.Doubts, node+": "+d)
@@ -530,17 +544,17 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 		switch resp.End {
 		case Delivered:
 			p.Reaches, p.To, p.source = true, node, resp.GetSrc()
-			p.Verdict = "reaches " + node
+			p.reach(node)
 			if t := c.task(resp.Task); t != nil {
 				p.To, by.service = shortName(t), t.Service
-				p.Verdict = fmt.Sprintf("reaches %s%s at %s", p.To, c.canaryNote(t), node)
+				p.reach(fmt.Sprintf("%s%s at %s", p.To, c.canaryNote(t), node))
 				if f := findings.Of(t); findings.Partial(f) && p.Warning == "" {
 					p.Warning, p.Hint = p.To+" "+f.Message, f.Hint
 				}
 			} else if s, port := c.published(req); s != nil && c.toNode(req) {
 				c.fault(&p, node, s, port) // another program has the port
 			} else if dst.svc != nil {
-				p.Verdict = fmt.Sprintf("reaches the virtual IP of %s, which %s answers itself", dst.label, node)
+				p.reach(fmt.Sprintf("the virtual IP of %s, which %s answers itself", dst.label, node))
 				p.Hint = "trace to a port to see the ways to the replicas"
 			}
 			return p, nil
@@ -549,12 +563,12 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			p.Hint = "the trace ends there: what comes after is the task's own network"
 			return p, nil
 		case Refused, Dropped:
-			p.To = c.owner(resp.Dst, node)
-			if resp.Reason == Policy {
+			p.To, p.Cause = c.owner(resp.Dst, node), causeof.Trace(resp)
+			if p.Cause.Code == cause.Policy {
 				// resp has the port of the program, which is behind a published port.
 				resp.Reason, p.Hint = c.refusal(resp.Src, resp.Dst, resp.DstPort, req.Protocol)
 			}
-			if resp.Reason == NoEgress {
+			if p.Cause.Code == cause.NoEgress {
 				resp.Reason, p.Hint = c.noEgress(task, resp.Dst)
 			}
 			p.Verdict = fmt.Sprintf("%s at %s: %s", resp.End, node, resp.Reason)
@@ -583,6 +597,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 		if n := c.Nodes[i]; n.Status == "down" {
 			p.To = c.owner(resp.Dst, n.Name)
 			p.Verdict, p.Hint = down(n)
+			p.Cause = cause.New(cause.NodeDown, cause.Node, n.Name)
 			return p, nil
 		}
 		came = leg{on, c.Nodes[i].Id, encryptedTo(c.Nodes[i], to)}
@@ -640,11 +655,13 @@ func (c Cluster) owner(addr, other string) string {
 func (r *Result) sum(label string) {
 	var bad []Path
 	var good []string
-	for _, p := range r.Paths {
+	for i, p := range r.Paths {
 		if !p.Reaches {
+			r.Paths[i].Cause = cmp.Or(p.Cause, cause.New(cause.Other))
+			r.Cause = cmp.Or(r.Cause, r.Paths[i].Cause)
 			bad = append(bad, p)
 		} else {
-			good = append(good, strings.TrimPrefix(p.Verdict, "reaches "))
+			good = append(good, cmp.Or(p.reached, p.Verdict))
 		}
 	}
 	r.Reaches = len(bad) == 0

@@ -6,6 +6,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/prose"
 )
 
 // addressRow is a floating address with the nodes that have it.
@@ -26,7 +27,7 @@ func toAddress(a *shoalv1.Address) addressRow {
 		Holders: s.GetHolders(), Standbys: s.GetStandbys(), Services: s.GetServices(),
 	}
 	if len(s.GetObstacles()) > 0 {
-		row.Obstacles = clip(client.Obstacles(a), maxHint)
+		row.Obstacles = prose.Clip(client.Obstacles(a), prose.MaxHint)
 	}
 	return row
 }

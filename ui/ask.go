@@ -12,6 +12,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -46,7 +47,7 @@ func askNodes[Q, A any](ctx context.Context, nodes []*shoalv1.NodeInfo, msg *Q,
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				missing = append(missing, n.Name+": "+short(client.Message(err)))
+				missing = append(missing, n.Name+": "+prose.Short(client.Message(err)))
 			} else {
 				took(n, resp.Msg)
 			}

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/problems"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/ui/uitest"
@@ -67,7 +68,7 @@ func (f *fake) grow() {
 		}
 	}
 	f.networks = []*shoalv1.Network{{Id: "net", Name: markup, Driver: "overlay"}}
-	f.checks = []*check{{Name: "disk", Status: levelWarn, Message: markup, Hint: "run 'shoal " + markup + "'"}}
+	f.checks = []*check{{Name: "disk", Status: problems.LevelWarn, Message: markup, Hint: "run 'shoal " + markup + "'"}}
 	n, s, t := f.nodes[0], f.services[0], f.tasks[0]
 	n.Name, n.Build, n.Labels = markup, markup, map[string]string{"zone": markup}
 	s.Spec.Labels = map[string]string{spec.LabelStack: markup}

@@ -6,6 +6,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/prose"
 )
 
 // canaryRow is a service's present or last canary.
@@ -24,7 +25,7 @@ func toCanary(s *shoalv1.Service) *canaryRow {
 	if c == nil {
 		return nil
 	}
-	row := &canaryRow{State: c.GetState(), Percent: c.GetPercent(), Summary: short(client.CanaryLine(s))}
+	row := &canaryRow{State: c.GetState(), Percent: c.GetPercent(), Summary: prose.Short(client.CanaryLine(s))}
 	if row.Active = client.ActiveCanary(s) != nil; row.Active {
 		row.Image = program(c.GetSpec().GetTask())
 		row.Old, row.New = api.ToCanaryCounts(c.GetOld()).String(), api.ToCanaryCounts(c.GetNew()).String()

@@ -36,13 +36,6 @@ type plan struct {
 
 func bad(format string, args ...any) error { return &badRequestError{fmt.Sprintf(format, args...)} }
 
-func many(n int, one, more string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, more)
-}
-
 // work reads what a change is about, and plans it.
 func (s *Server) work(ctx context.Context, ch change) (*plan, error) {
 	if ch.ID == "" {

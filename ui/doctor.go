@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/problems"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
 
@@ -30,11 +31,6 @@ type check = shoalv1.DoctorResponse_Check
 
 // objectChecks are about the managers' lists, and so the same on every manager.
 var objectChecks = []string{"names", "rules"}
-
-// unreachable is the finding about a ready node that doesn't answer.
-var unreachable = &check{Name: "agent", Status: levelWarn,
-	Message: "the agent doesn't answer this manager, so logs, exec and doctor's findings are missing",
-	Hint:    "run 'shoal doctor' there, and open its control port (2377/tcp by default) only to the nodes"}
 
 // patient is a node that doctor examines.
 type patient struct {
@@ -113,7 +109,7 @@ func (e *examiner) examine(ctx context.Context, p *patient) {
 	if p.busy, p.answered, p.checks = false, err == nil, nil; err == nil {
 		p.checks = slices.Clone(client.ByCause(resp.Msg.Checks)[:min(len(resp.Msg.Checks), maxFindings)])
 	} else if code := connect.CodeOf(err); code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
-		p.checks = []*check{unreachable}
+		p.checks = []*check{problems.Unreachable}
 	}
 }
 
@@ -133,13 +129,13 @@ func (e *examiner) examineObjects(ctx context.Context) {
 }
 
 // findings returns the warnings and problems, sorted by node, and how many nodes have answered.
-func (e *examiner) findings() (out []finding, examined int) {
+func (e *examiner) findings() (out []problems.Finding, examined int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	add := func(node string, checks []*check) {
 		for _, c := range checks {
-			if c.Status == levelError || c.Status == levelWarn {
-				out = append(out, finding{node, c})
+			if c.Status == problems.LevelError || c.Status == problems.LevelWarn {
+				out = append(out, problems.Found(node, c))
 			}
 		}
 	}
@@ -149,6 +145,6 @@ func (e *examiner) findings() (out []finding, examined int) {
 			examined++
 		}
 	}
-	slices.SortStableFunc(out, func(a, b finding) int { return cmp.Compare(a.node, b.node) })
+	slices.SortStableFunc(out, problems.ByNode)
 	return out, examined
 }

@@ -12,6 +12,10 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -45,12 +49,12 @@ type feed struct {
 	self      map[string]string // this node's name by its ID
 	nodes     []*shoalv1.NodeInfo
 	nodeNames client.Names
-	services  map[string]string          // IDs by name
-	tasksOf   map[string]map[string]bool // by service ID; "": tasks of their own
-	problems  map[string]problem         // by service ID
-	volumes   volumeProblems
+	services  map[string]string           // IDs by name
+	tasksOf   map[string]map[string]bool  // by service ID; "": tasks of their own
+	problems  map[string]problems.Problem // by service ID
+	volumes   problems.Volumes
 	networks  []*shoalv1.Network
-	spans     spans
+	spans     problems.Spans
 	managers  managers
 	listsDue  time.Time
 	nodesDue  time.Time
@@ -64,7 +68,7 @@ type managers struct {
 
 func newFeed(c *client.Client, mayRead func(*shoalv1.Service) bool) *feed {
 	return &feed{board: newBoard(), c: c, mayRead: mayRead, doctor: &examiner{c: c}, changed: map[key]bool{},
-		services: map[string]string{}, tasksOf: map[string]map[string]bool{}, problems: map[string]problem{}}
+		services: map[string]string{}, tasksOf: map[string]map[string]bool{}, problems: map[string]problems.Problem{}}
 }
 
 // run reads the cluster until ctx ends.
@@ -81,7 +85,7 @@ func (f *feed) run(ctx context.Context) {
 			if f.managers.Since == 0 {
 				f.managers.Since = time.Now().UnixMilli()
 			}
-			f.managers.Error = short(client.Message(f.c.Explain(err)))
+			f.managers.Error = prose.Short(client.Message(f.c.Explain(err)))
 			f.nodes, f.listsDue, wait = nil, time.Time{}, listEvery
 			f.doctor.admit(f.self)
 		} else {
@@ -114,11 +118,11 @@ func (f *feed) listen(ctx context.Context) {
 		for ; stream.Receive(); n++ {
 			e := stream.Msg()
 			f.note(e)
-			if e.Action == spec.TaskLost.String() && e.Attributes["message"] == "node "+e.Attributes["node"]+" is down" {
+			if e.Action == spec.TaskLost.String() && e.Attributes != nil && causeof.Event(e).Code == cause.NodeDown {
 				e.Attributes["message"] = "its node went down"
 			}
 			for k, v := range e.Attributes {
-				e.Attributes[k] = short(v)
+				e.Attributes[k] = prose.Short(v)
 			}
 			f.put(key{kindEvent, fmt.Sprint(n % maxEvents)}, eventRow{e.AtMs, n, e.Type, e.Action, e.Name, e.Attributes})
 			since = e.AtMs + 1
@@ -232,10 +236,10 @@ func (f *feed) readNetworks(ctx context.Context) error {
 // putNetworks puts the networks on the board, with the faults between their nodes.
 func (f *feed) putNetworks() {
 	found, _ := f.doctor.findings()
-	broken := brokenPaths(f.nodes, found)
+	broken := problems.BrokenPaths(f.nodes, found)
 	for _, n := range f.networks {
 		row := toNetwork(n)
-		row.Fault = f.spans.fault(n, broken)
+		row.Fault = f.spans.Fault(n, broken)
 		f.put(key{kindNetwork, n.Id}, row)
 	}
 }
@@ -250,11 +254,11 @@ func (f *feed) readServices(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if f.volumes, err = readVolumes(ctx, f.c); err != nil {
+	if f.volumes, err = problems.ReadVolumes(ctx, f.c); err != nil {
 		return err
 	}
 	f.replace(slices.Collect(maps.Keys(f.services)), slices.Collect(maps.Keys(f.tasksOf[""])), services, tasks)
-	f.spans = newSpans(services, tasks, f.nodeNames)
+	f.spans = problems.NewSpans(services, tasks, f.nodeNames)
 	f.putNetworks()
 	f.listsDue = dueAfter(len(services) + len(tasks))
 	return nil
@@ -295,11 +299,11 @@ func (f *feed) replace(oldNames, oldTasks []string, services []*shoalv1.Service,
 		delete(f.problems, s.Id)
 		f.services[s.GetSpec().GetName()] = s.Id
 		row := toService(s)
-		if p := serviceProblem(s, of[s.Id], f.nodeNames, time.Now()); p != nil {
+		if p := problems.OfService(s, of[s.Id], f.nodeNames, time.Now()); p != nil {
 			if !f.mayRead(s) {
-				p.ended, p.HintAtLogs = nil, ""
+				p.Ended, p.HintAtLogs = nil, ""
 			}
-			p.Output = f.output.of(s, p.ended)
+			p.Output = f.output.of(s, p.Ended)
 			f.problems[s.Id], row.Problem = *p, p
 		} else {
 			f.output.forget(s.Id)
@@ -343,12 +347,10 @@ func (f *feed) replaceTasks(service string, old []string, rows map[string]taskRo
 // report puts what is wrong on the board. The row managers comes last: with it, a browser has all.
 func (f *feed) report() {
 	found, examined := f.doctor.findings()
-	all := slices.AppendSeq(nodeProblems(f.nodes, found), maps.Values(f.problems))
-	all = slices.Concat(all, f.volumes.all(f.services), taskProblems(f.nodes))
-	if f.managers.Error != "" && !slices.ContainsFunc(all, func(p problem) bool { return p.rank == rankManagers && p.Level == levelError }) {
-		all = append(all, problem{Level: levelError, Title: "The managers don't respond", Text: sentence(f.managers.Error), Hint: "run 'shoal doctor' on a manager", rank: rankManagers})
-	}
-	f.put(key{kindMeta, "problems"}, newVerdict(all))
+	all := slices.AppendSeq(problems.OfNodes(f.nodes, found), maps.Values(f.problems))
+	all = slices.Concat(all, f.volumes.All(f.services), problems.OfTasks(f.nodes))
+	all = problems.WithSilentManagers(all, f.managers.Error)
+	f.put(key{kindMeta, "problems"}, problems.NewVerdict(all))
 	f.put(key{kindMeta, "examined"}, examined)
 	f.put(key{kindMeta, "managers"}, f.managers)
 }

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
 
@@ -94,7 +95,7 @@ func readLastLine(ctx context.Context, c *client.Client, t *shoalv1.Task) (last 
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
 	line := func(_ *shoalv1.Task, m *shoalv1.LogsResponse) {
-		if text := short(terminalColours.ReplaceAllString(string(m.Line[:min(len(m.Line), maxLine)]), "")); text != "" {
+		if text := prose.Short(terminalColours.ReplaceAllString(string(m.Line[:min(len(m.Line), maxLine)]), "")); text != "" {
 			last = text
 		}
 	}

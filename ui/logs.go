@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/problems"
 )
 
 const (
@@ -58,14 +59,14 @@ func (s *Server) replicaNamer(ctx context.Context) func(*shoalv1.Task) string {
 		if t == nil {
 			return ""
 		}
-		if _, met := nodes[t.Node]; !met && strings.HasSuffix(shortName(t), "."+t.Node) {
+		if _, met := nodes[t.Node]; !met && strings.HasSuffix(problems.ShortName(t), "."+t.Node) {
 			nodes[t.Node] = ""
 			ctx, cancel := context.WithTimeout(ctx, leaderWait)
 			defer cancel()
 			_, names, _ := s.cfg.Client.Nodes(ctx) // without them, the ID has to do
 			maps.Copy(nodes, names)
 		}
-		return replicaName(t, nodes)
+		return problems.ReplicaName(t, nodes)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -64,17 +66,17 @@ func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others 
 	var move, stay, stop, homeless, data []string
 	for _, t := range tasks {
 		switch s := specs[t.Service]; {
-		case !wanted(t):
+		case !problems.Wanted(t):
 		case s == nil:
 			stay = append(stay, t.Name)
 		case spec.ServiceSpec{Mode: s.Mode}.Global():
 			stop = append(stop, s.Name)
 		case !slices.ContainsFunc(others, func(n *shoalv1.NodeInfo) bool { return takes(n, s) }):
-			homeless = append(homeless, shortName(t))
+			homeless = append(homeless, problems.ShortName(t))
 		default:
-			move = append(move, shortName(t))
+			move = append(move, problems.ShortName(t))
 			if client.LeavesFiles(t, volumes) {
-				data = append(data, shortName(t))
+				data = append(data, problems.ShortName(t))
 			}
 		}
 	}
@@ -83,7 +85,7 @@ func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others 
 			*to = append(*to, text+": "+spec.Few(names)+".")
 		}
 	}
-	list(&p.Lines, many(len(move), "replica moves", "replicas move")+" to other nodes, if these have room", move)
+	list(&p.Lines, prose.Many(len(move), "replica moves", "replicas move")+" to other nodes, if these have room", move)
 	list(&p.Lines, "Global services stop there", stop)
 	list(&p.Lines, "Tasks without a service stay", stay)
 	list(&p.Warnings, "No other node can take these replicas", homeless)

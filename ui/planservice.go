@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -55,9 +56,9 @@ func (p *plan) scale(svc *shoalv1.Service, to *int32) error {
 	p.Title, p.Command = fmt.Sprintf("Scale %s from %d to %d", name, was, *to), fmt.Sprintf("shoal svc scale %s=%d", name, *to)
 	switch more := int(*to - was); {
 	case more > 0:
-		p.Lines = []string{many(more, "replica starts", "replicas start") + " on the nodes that fit and have the fewest."}
+		p.Lines = []string{prose.Many(more, "replica starts", "replicas start") + " on the nodes that fit and have the fewest."}
 	case more < 0:
-		p.Lines = []string{many(-more, "replica leaves the load balancers, and then stops.", "replicas leave the load balancers, and then stop.")}
+		p.Lines = []string{prose.Many(-more, "replica leaves the load balancers, and then stops.", "replicas leave the load balancers, and then stop.")}
 	default:
 		p.Lines = []string{"Nothing changes."}
 	}
@@ -126,12 +127,12 @@ func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, 
 	defer cancel()
 	resp, err := c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
 	if err != nil {
-		p.Warnings = append(p.Warnings, "The image can't be looked up, so it may not exist or differ between nodes: "+short(client.Message(err)))
+		p.Warnings = append(p.Warnings, "The image can't be looked up, so it may not exist or differ between nodes: "+prose.Short(client.Message(err)))
 		return image
 	}
 	if p.Image = resp.Msg.Ref; c.KeepsImage(ctx, svc, resp.Msg) {
 		p.Image = svc.Spec.Task.Container.Image
-		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+short(resp.Msg.RegistryError))
+		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+prose.Short(resp.Msg.RegistryError))
 	}
 	return p.Image
 }
@@ -141,7 +142,7 @@ func (p *plan) replaceAll(svc *shoalv1.Service, with *shoalv1.ServiceSpec) error
 	if err != nil {
 		return err
 	}
-	p.replace(many(client.Desired(svc), "replica is", "replicas are"), client.Desired(svc), next.UpdatePolicy())
+	p.replace(prose.Many(client.Desired(svc), "replica is", "replicas are"), client.Desired(svc), next.UpdatePolicy())
 	return nil
 }
 
@@ -167,7 +168,7 @@ func (p *plan) replace(subject string, replicas int, policy spec.UpdateConfig) {
 func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 	add := func(what, a, b string) {
 		if a != b {
-			out = append(out, fmt.Sprintf("%s: %s → %s", what, cmp.Or(short(a), "none"), cmp.Or(short(b), "none")))
+			out = append(out, fmt.Sprintf("%s: %s → %s", what, cmp.Or(prose.Short(a), "none"), cmp.Or(prose.Short(b), "none")))
 		}
 	}
 	add("Image", was.GetTask().GetContainer().GetImage(), now.GetTask().GetContainer().GetImage())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/prose"
 )
 
 // routeList is routes with the requests that the proxies of all nodes have counted.
@@ -99,7 +100,7 @@ func toRoute(info *shoalv1.RouteInfo) *routeRow {
 		Requests: map[uint32]uint64{}, latency: map[int64]uint64{},
 	}
 	if c := info.GetCertificate(); c != nil {
-		row.Certificate = &certificateRow{c.GetState(), short(c.GetIssuedBy()), c.GetNotAfterMs(), short(c.GetMessage())}
+		row.Certificate = &certificateRow{c.GetState(), prose.Short(c.GetIssuedBy()), c.GetNotAfterMs(), prose.Short(c.GetMessage())}
 	}
 	return row
 }

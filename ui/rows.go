@@ -11,6 +11,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -31,22 +33,22 @@ type nodeRow struct {
 }
 
 type serviceRow struct {
-	Name     string     `json:"name"`
-	Mode     string     `json:"mode"`
-	Want     int        `json:"want"`
-	Running  int        `json:"running"`
-	Stale    int        `json:"stale,omitempty"`    // to be replaced by an update
-	Done     int        `json:"done,omitempty"`     // of a job
-	Image    string     `json:"image,omitempty"`    // or the program
-	Ports    []string   `json:"ports,omitempty"`    // published
-	Networks []string   `json:"networks,omitempty"` // IDs
-	Update   *updateRow `json:"update,omitempty"`
-	Canary   *canaryRow `json:"canary,omitempty"`
-	Routed   bool       `json:"routed,omitempty"` // it has routes
-	Problem  *problem   `json:"problem,omitempty"`
-	Guarded  bool       `json:"guarded,omitempty"` // it has rules about who may connect
-	Version  uint64     `json:"version"`
-	Stack    string     `json:"stack,omitempty"`
+	Name     string            `json:"name"`
+	Mode     string            `json:"mode"`
+	Want     int               `json:"want"`
+	Running  int               `json:"running"`
+	Stale    int               `json:"stale,omitempty"`    // to be replaced by an update
+	Done     int               `json:"done,omitempty"`     // of a job
+	Image    string            `json:"image,omitempty"`    // or the program
+	Ports    []string          `json:"ports,omitempty"`    // published
+	Networks []string          `json:"networks,omitempty"` // IDs
+	Update   *updateRow        `json:"update,omitempty"`
+	Canary   *canaryRow        `json:"canary,omitempty"`
+	Routed   bool              `json:"routed,omitempty"` // it has routes
+	Problem  *problems.Problem `json:"problem,omitempty"`
+	Guarded  bool              `json:"guarded,omitempty"` // it has rules about who may connect
+	Version  uint64            `json:"version"`
+	Stack    string            `json:"stack,omitempty"`
 }
 
 // updateRow is a service's last update or rollback.
@@ -92,25 +94,8 @@ type networkRow struct {
 	Fault     string   `json:"fault,omitempty"`    // what is wrong between its nodes
 }
 
-// maxText bounds what a list shows of a message of a program or registry.
-const maxText = 400
-
-// maxHint bounds doctor's advice, which can have several commands with lists of addresses.
-const maxHint = 4000
-
-func short(s string) string { return clip(s, maxText) }
-
-// clip returns a text on one line, with at most so many characters.
-func clip(s string, most int) string {
-	s = strings.Join(strings.Fields(s), " ")
-	if r := []rune(s); len(r) > most {
-		return string(r[:most]) + "…"
-	}
-	return s
-}
-
 func toNode(n *shoalv1.NodeInfo) nodeRow {
-	return nodeRow{Name: n.Name, Role: n.Role, Leader: n.Leader, Status: n.Status, Availability: n.Availability, Message: short(n.Message), Addr: n.Addr,
+	return nodeRow{Name: n.Name, Role: n.Role, Leader: n.Leader, Status: n.Status, Availability: n.Availability, Message: prose.Short(n.Message), Addr: n.Addr,
 		CPUs: float64(n.NanoCpus) / 1e9, Memory: n.Memory, Build: n.Build, Labels: pairs(n.GetLabels())}
 }
 
@@ -121,7 +106,7 @@ func toService(s *shoalv1.Service) serviceRow {
 	r.Stack = spec.StackOf(sp.GetLabels())
 	r.Canary, r.Routed = toCanary(s), len(sp.GetRoutes()) > 0
 	if u := s.UpdateStatus; u != nil {
-		r.Update = &updateRow{u.State, short(u.Message), cmp.Or(u.CompletedAtMs, u.StartedAtMs)}
+		r.Update = &updateRow{u.State, prose.Short(u.Message), cmp.Or(u.CompletedAtMs, u.StartedAtMs)}
 	}
 	if (spec.ServiceSpec{Mode: sp.GetMode()}).Job() {
 		r.Want, r.Done = int(s.ToComplete), int(s.Completed)
@@ -141,7 +126,7 @@ func program(t *shoalv1.TaskSpec) string {
 		name, _, _ := strings.Cut(i, "@")
 		return name
 	}
-	return short(shellquote.Join(t.GetCommand()...))
+	return prose.Short(shellquote.Join(t.GetCommand()...))
 }
 
 func portText(p *shoalv1.Port) string {
@@ -163,45 +148,15 @@ func toNetwork(n *shoalv1.Network) networkRow {
 // failedStates are the ends of a task that nobody asked for.
 var failedStates = []string{spec.TaskFailed.String(), spec.TaskRejected.String(), spec.TaskLost.String()}
 
-// shortName is a replica's name without what tells apart those that were there before it.
-func shortName(t *shoalv1.Task) string {
-	if t.Service != "" {
-		return strings.TrimSuffix(t.Name, "."+t.Id)
-	}
-	return t.Name
-}
-
-// replicaName is shortName, but a replica of a global service has its node's name, not its ID: tick@node2.
-func replicaName(t *shoalv1.Task, nodes client.Names) string {
-	name := shortName(t)
-	if i := strings.LastIndex(name, "."); i >= 0 && t.Service != "" && nodes[name[i+1:]] != "" {
-		return name[:i] + "@" + nodes[name[i+1:]]
-	}
-	return name
-}
-
-// place is where a replica belongs: replicated services have slots, global ones nodes.
-type place struct {
-	slot int32
-	node string
-}
-
-func placeOf(t *shoalv1.Task) place {
-	if t.Slot != 0 {
-		return place{slot: t.Slot}
-	}
-	return place{node: t.Node}
-}
-
 // toTasks returns the tasks of one service that live, with what failed in their places before
 // them. If the service is lacking replicas, it adds the last task of each place where none lives.
 func toTasks(tasks []*shoalv1.Task, nodes client.Names, lacking bool) map[string]taskRow {
 	out := map[string]taskRow{}
-	live, last, failures := map[place]bool{}, map[place]*shoalv1.Task{}, map[place]*failure{}
+	live, last, failures := map[problems.Place]bool{}, map[problems.Place]*shoalv1.Task{}, map[problems.Place]*failure{}
 	tasks = slices.Clone(tasks)
 	slices.SortFunc(tasks, func(a, b *shoalv1.Task) int { return cmp.Compare(a.CreatedMs, b.CreatedMs) })
 	for _, t := range tasks {
-		p, st := placeOf(t), t.GetStatus()
+		p, st := problems.PlaceOf(t), t.GetStatus()
 		if !client.Ended(t) {
 			live[p] = true
 			continue
@@ -212,13 +167,13 @@ func toTasks(tasks []*shoalv1.Task, nodes client.Names, lacking bool) map[string
 			if f := failures[p]; f != nil {
 				n += f.Count
 			}
-			failures[p] = &failure{Count: n, At: st.GetAtMs(), Node: t.Node, State: st.GetState(), Message: short(client.Reason(t))}
+			failures[p] = &failure{Count: n, At: st.GetAtMs(), Node: t.Node, State: st.GetState(), Message: prose.Short(client.Reason(t))}
 		}
 	}
 	row := func(t *shoalv1.Task) taskRow {
 		st := t.GetStatus()
-		r := taskRow{Name: replicaName(t, nodes), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
-			Deaf: deaf(t) || refuses(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[placeOf(t)]}
+		r := taskRow{Name: problems.ReplicaName(t, nodes), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: prose.Short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
+			Deaf: problems.Deaf(t) || problems.Refuses(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[problems.PlaceOf(t)]}
 		r.Canary = t.GetCanary()
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired

@@ -15,6 +15,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/problems"
 )
 
 // maxKernels bounds the nodes that read their load balancers for one answer. A search finds the
@@ -113,7 +114,7 @@ func (s *Server) readKernels(ctx context.Context, service string, nodes []*shoal
 		replicas[t.Node]++
 		for _, a := range t.Attachments {
 			for _, addr := range a.Addrs {
-				owners[a.Network+" "+addr] = replicaName(t, names)
+				owners[a.Network+" "+addr] = problems.ReplicaName(t, names)
 			}
 		}
 	}
@@ -121,7 +122,7 @@ func (s *Server) readKernels(ctx context.Context, service string, nodes []*shoal
 		return cmp.Or(cmp.Compare(replicas[b.Id], replicas[a.Id]), cmp.Compare(a.Name, b.Name))
 	})
 	k := &kernels{Balancers: []*balancer{}, Unasked: max(0, len(nodes)-maxKernels)}
-	k.Listens = slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool { return wanted(t) && t.GetStatus().GetListened() })
+	k.Listens = slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool { return problems.Wanted(t) && t.GetStatus().GetListened() })
 	alike := map[string]*balancer{}
 	took := func(n *shoalv1.NodeInfo, resp *shoalv1.KernelResponse) {
 		for _, server := range resp.Servers {

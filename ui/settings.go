@@ -11,6 +11,7 @@ import (
 	shellquote "github.com/kballard/go-shellquote"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/prose"
 )
 
 // setting is a part of a service's specification, in words.
@@ -85,7 +86,7 @@ func healthTexts(h *shoalv1.HealthCheck) []string {
 
 // pairs returns labels as KEY=VALUE, sorted.
 func pairs(labels map[string]string) []string {
-	return each(slices.Sorted(maps.Keys(labels)), func(k string) string { return short(k + "=" + labels[k]) })
+	return each(slices.Sorted(maps.Keys(labels)), func(k string) string { return prose.Short(k + "=" + labels[k]) })
 }
 
 func each[T any](items []T, text func(T) string) (out []string) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -43,7 +44,7 @@ func (s *Server) readStacks(ctx context.Context) (*listing[*stackRow], time.Dura
 	}
 	note := func(kind string, err error) {
 		if err != nil {
-			out.Missing = append(out.Missing, kind+": "+short(client.Message(err)))
+			out.Missing = append(out.Missing, kind+": "+prose.Short(client.Message(err)))
 		}
 	}
 	services, err := c.Services(ctx)

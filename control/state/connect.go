@@ -63,7 +63,7 @@ func (s *State) rewire(t *task, want []spec.NetworkAttachment, u *undo) error {
 			continue
 		}
 		if i >= 0 {
-			return failf(ErrEnding, "task %s is just leaving network %s: try again in a moment", t.Name, s.networks[w.Network].Name)
+			return notYetf("task %s is just leaving network %s", t.Name, s.networks[w.Network].Name)
 		}
 		a, err := s.attach(t, w, u)
 		if err != nil {

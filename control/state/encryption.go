@@ -97,7 +97,7 @@ func reason(why string) string {
 func (s *State) encryptionRule(nets []spec.NetworkAttachment) (rule, bool) {
 	for _, a := range nets {
 		if n := s.networks[a.Network]; n != nil && n.Encrypted {
-			return rule{name: encryptionRulePrefix + n.Name + " needs", mend: "run 'modprobe wireguard' on a node", fits: func(n spec.Node) bool { return n.Encrypts }}, true
+			return rule{name: encryptionRulePrefix + n.Name + " needs", needs: needsWireGuard, mend: "run 'modprobe wireguard' on a node", fits: func(n spec.Node) bool { return n.Encrypts }}, true
 		}
 	}
 	return rule{}, false

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/cause"
 )
 
 // Kinds of refusal, to be asked for with [errors.Is]; control maps them to RPC
@@ -37,6 +39,11 @@ func (e *refusal) Is(target error) bool { return e.kind == ErrEnding && target =
 
 func failf(kind error, format string, args ...any) error {
 	return &refusal{kind, fmt.Errorf(format, args...)}
+}
+
+// notYetf returns an ErrEnding that passes by itself in a moment, and says so.
+func notYetf(format string, args ...any) error {
+	return &refusal{ErrEnding, cause.Errorf(cause.TryAgain, "%s: try again in a moment", fmt.Sprintf(format, args...))}
 }
 
 // NotFoundError tells that a ref names nothing.

@@ -1,5 +1,7 @@
 package state
 
+import "github.com/shoalnet/shoal/spec"
+
 // Event is something that happened in the cluster. Events are for people to
 // watch; nothing depends on them, and they are not part of the state.
 type Event struct {
@@ -8,6 +10,7 @@ type Event struct {
 	Action     string
 	ID, Name   string
 	Attributes map[string]string
+	Cause      spec.Cause // of a task's attribute "message"
 }
 
 // maxEvents bounds what is kept for nobody.
@@ -39,7 +42,11 @@ func (s *State) taskEvent(t *task, action string) {
 	if t.Status.State.Ended() {
 		msg = t.Status.Message
 	}
+	before := len(s.events)
 	s.event("task", action, t.ID, t.Name, "service", svc, "node", s.nodeName(t.Node), "message", msg)
+	if msg != "" && len(s.events) > before {
+		s.events[before].Cause = t.Status.Cause
+	}
 }
 
 // TakeEvents returns what happened since the last call.

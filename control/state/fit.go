@@ -19,7 +19,17 @@ type rule struct {
 	lapses bool
 	// mend is set if the rule is about something that a node has: what to do if no node has it.
 	mend string
+	// needs is set for the rules that have their own explanation if no node meets them.
+	needs facility
 }
+
+// facility is something that a node has.
+type facility int
+
+const (
+	needsContainers facility = iota + 1
+	needsWireGuard
+)
 
 // taskRules are those of tasks with these constraints on these networks, of an image
 // or (image empty) of a program of the node, that need a feature level of their node
@@ -40,7 +50,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 	}
 	if image != "" {
 		// A containerd that is gone for a while leaves its containers running.
-		out = append(out, rule{name: containerRule, mend: "install containerd and runc on a node", fits: func(n spec.Node) bool { return n.Containers }, lapses: true})
+		out = append(out, rule{name: containerRule, needs: needsContainers, mend: "install containerd and runc on a node", fits: func(n spec.Node) bool { return n.Containers }, lapses: true})
 	}
 	for _, c := range constraints {
 		if pc, err := spec.ParseConstraint(c); err == nil { // validated when the service was made

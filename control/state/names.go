@@ -236,7 +236,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 		return nil
 	}
 	if !hit.Live() && hit.Status.State != spec.TaskLost {
-		return failf(ErrEnding, "service %s: task %s, which is ending, has the name %s on network %s: try again in a moment", sp.Name, hit.Name, name, on)
+		return notYetf("service %s: task %s, which is ending, has the name %s on network %s", sp.Name, hit.Name, name, on)
 	}
 	return failf(ErrExists, "service %s: task %s has the name %s on network %s: choose another name, or remove the task with 'shoal rm -f %s'", sp.Name, hit.Name, name, on, hit.Name)
 }

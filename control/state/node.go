@@ -2,11 +2,11 @@ package state
 
 import (
 	"bytes"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -174,7 +174,8 @@ func (s *State) nextNumber() (int, bool) {
 func (s *State) returned(n *node) {
 	for _, t := range n.tasks { // independent of each other: of one slot's tasks only one can be revived, see below
 		if t.Status.State == spec.TaskLost && !t.Status.Released && s.revivable(t) && !s.rival(t) {
-			t.Status.State, t.Status.Message = max(t.was, spec.TaskAssigned), ""
+			t.Status.State = max(t.was, spec.TaskAssigned)
+			t.explain(s.rules, spec.Cause{})
 			t.ended = 0
 			s.touchTask(t)
 		}
@@ -313,7 +314,7 @@ func (s *State) removeNode(c *RemoveNode) Result {
 		if t.holds() {
 			if !t.Status.State.Ended() {
 				t.was, t.Status.State = t.Status.State, spec.TaskLost
-				t.Status.Message = fmt.Sprintf("node %s was removed from the cluster", n.Name)
+				t.explain(s.rules, cause.Otherf("node %s was removed from the cluster", n.Name))
 			}
 			if t.Service == "" {
 				t.Desired = spec.DesiredRemove // there is nobody left to ask about it

@@ -8,14 +8,15 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// nowhere tells why no node fits, and after [spec.BeforeChoices] what the user can do. The text gets
+// nowhere tells why no node fits, and what the user can do. The text gets
 // into the state only as a part of the leader's commands, so versions can differ in it.
-func (p *planner) nowhere(sv *servicePlan) string {
+func (p *planner) nowhere(sv *servicePlan) spec.Cause {
 	if len(p.nodes) == 0 {
-		return "the cluster has no nodes"
+		return withChoices("the cluster has no nodes", nil)
 	}
 	if sv == nil {
 		sv = &servicePlan{home: anywhere}
@@ -23,28 +24,25 @@ func (p *planner) nowhere(sv *servicePlan) string {
 	if sv.unmet == "" {
 		return p.allRefuse(sv)
 	}
-	if sv.noMatch == "" {
+	if sv.noMatch.Code == "" {
 		sv.noMatch = p.noneMatches(sv)
 	}
 	return sv.noMatch
 }
 
-func withChoices(cause string, choices []string) string {
-	if choices = slices.Compact(choices); len(choices) == 0 {
-		return cause
-	}
-	return cause + spec.BeforeChoices + strings.Join(choices, ", or ")
+func withChoices(detail string, choices []string) spec.Cause {
+	return cause.New(cause.NoNode, cause.Detail, detail, cause.Choices, strings.Join(slices.Compact(choices), ", or "))
 }
 
 // noneMatches names the rules that no node meets; if there are none, those that exclude each other.
-func (p *planner) noneMatches(sv *servicePlan) string {
+func (p *planner) noneMatches(sv *servicePlan) spec.Cause {
 	var causes, steps []string
 	for _, r := range sv.rules {
 		switch {
 		case met([]rule{r}, p.nodes):
-		case strings.HasPrefix(r.name, encryptionRulePrefix):
+		case r.needs == needsWireGuard:
 			causes = append(causes, p.unencrypted(r.name))
-		case r.name == containerRule:
+		case r.needs == needsContainers:
 			causes = append(causes, fmt.Sprintf("no node runs containers: none of the %d nodes has a container runtime", len(p.nodes)))
 			steps = append(steps, r.mend)
 		default:
@@ -170,7 +168,7 @@ func (p *planner) lacking(sv *servicePlan, i int) (out []obstacle) {
 }
 
 // allRefuse says what keeps a task from each of the nodes that meet the rules.
-func (p *planner) allRefuse(sv *servicePlan) string {
+func (p *planner) allRefuse(sv *servicePlan) spec.Cause {
 	var nodes [obstacles][]int
 	var excluded []*node
 	for i, n := range p.nodes {
@@ -192,7 +190,7 @@ func (p *planner) allRefuse(sv *servicePlan) string {
 		}
 	}
 	if causes == nil {
-		return "no node fits at the moment"
+		return withChoices("no node fits at the moment", nil)
 	}
 	if rules := excluding(sv.rules, excluded); len(rules) > 0 {
 		causes = append(causes, "no other node "+meets(rules...))

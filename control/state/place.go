@@ -5,14 +5,15 @@ import (
 	"math"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // find picks a node for one more task of a service, for a slot, and counts it there.
 // Without one it returns -1 and why.
-func (p *planner) find(sv *servicePlan, slot int) (int, string) {
+func (p *planner) find(sv *servicePlan, slot int) (int, spec.Cause) {
 	if r := p.addressless(sv.v); r != nil {
-		return -1, r.Error()
+		return -1, cause.Failure(r)
 	}
 	i, why := p.pickFor(sv, slot)
 	if i < 0 {
@@ -31,7 +32,7 @@ func (p *planner) find(sv *servicePlan, slot int) (int, string) {
 	if len(sv.ports) > 0 {
 		p.claimed[i] = append(p.claimed[i], sv.ports...)
 	}
-	return i, ""
+	return i, spec.Cause{}
 }
 
 // promise counts one more task of a service against what bounds a node's.
@@ -203,7 +204,7 @@ func crowd(g, counts []int) []int {
 // pick chooses a node for one more task: fewest tasks of the service (nil: none) in
 // its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
 // returns -1 and why.
-func (p *planner) pick(sv *servicePlan) (int, string) {
+func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 	p.prepare(sv)
 	best := -1
 	var key, bestKey []int
@@ -230,7 +231,7 @@ func (p *planner) pick(sv *servicePlan) (int, string) {
 		}
 	}
 	if best >= 0 {
-		return best, ""
+		return best, spec.Cause{}
 	}
 	return -1, p.nowhere(sv)
 }

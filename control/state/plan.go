@@ -6,8 +6,10 @@ import (
 	"encoding/base32"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -59,7 +61,11 @@ func (p *planner) remove(sv *servicePlan, sp *slotPlan) {
 		Canary: sv.v.isCanary})
 }
 
-func (p *planner) op(o ScheduleOp) { p.ops = append(p.ops, o) }
+// op adds an operation. Unless that has a message, it gets the text of its cause.
+func (p *planner) op(o ScheduleOp) {
+	o.Message, o.Cause = cmp.Or(o.Message, cause.Text(o.Cause)), cause.At(p.s.level, o.Cause)
+	p.ops = append(p.ops, o)
+}
 
 func (p *planner) full() bool { return len(p.ops) >= maxOps }
 
@@ -100,7 +106,7 @@ type servicePlan struct {
 	counts  []int       // by node: tasks that will stay; made when first needed
 	fails   []int       // by node: recent failures
 	unmet   string      // a rule that no node meets
-	noMatch string      // what is said if there is such a rule; made when first needed
+	noMatch spec.Cause  // what is said if there is such a rule; made when first needed
 	ready   bool        // counts and fails are made
 	started int         // slots on their way to the current template
 	up      updater
@@ -273,18 +279,20 @@ func (p *planner) create(sv *servicePlan, slot, attempt int, at int64, last *tas
 	o := p.creation(sv, slot, attempt)
 	if at > p.now {
 		o.NotBefore = at
-		o.Message = fmt.Sprintf("restart %d in %s", attempt, milliseconds(at-p.now))
+		restart := []string{cause.Restart, strconv.Itoa(attempt), cause.Delay, milliseconds(at - p.now)}
+		o.Cause = cause.New(cause.Other, restart...)
 		if last != nil && last.Status.Message != "" {
 			// The reason first: the rest may be cut off.
-			o.Message = last.Status.Message + "; " + o.Message
+			o.Message = last.Status.Message + "; " + cause.Text(o.Cause)
+			o.Cause = cause.With(last.why(), restart...)
 		}
 		p.again(at)
 	} else if p.s.occupied(sv.v, slot, nil) {
-		o.Message = afterOld
+		o.Cause = afterOld
 	} else if i, why := p.find(sv, slot); i >= 0 {
 		o.Node = p.nodes[i].ID
 	} else {
-		o.Message = why
+		o.Cause = why
 	}
 	p.op(o)
 	return o.Node != ""

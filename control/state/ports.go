@@ -2,10 +2,12 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -43,8 +45,8 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 	// First those that were asked for, so that no dynamic one takes them.
 	for i, p := range out {
 		if p.Published != 0 {
-			if owner := s.portOwner(p, old.ID, out[:i]); owner != "" {
-				return nil, "", failf(ErrInUse, "service %s: port %d/%s is %s: choose another", sp.Name, p.Published, p.Protocol, owner)
+			if owner := s.portOwner(p, old.ID, out[:i]); owner != nil {
+				return nil, "", failf(ErrInUse, "service %s: port %d/%s is %w: choose another", sp.Name, p.Published, p.Protocol, owner)
 			}
 		}
 	}
@@ -58,7 +60,7 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 		}
 		for n := uint16(spec.MinDynamicPort); n <= spec.MaxDynamicPort; n++ {
 			p.Published = n
-			if s.portOwner(p, old.ID, nil) == "" && !slices.ContainsFunc(out, p.Clashes) {
+			if s.portOwner(p, old.ID, nil) == nil && !slices.ContainsFunc(out, p.Clashes) {
 				break
 			}
 			p.Published = 0
@@ -87,30 +89,30 @@ func (s *State) keptPort(old spec.Service, p spec.Port, taken []spec.Port) uint1
 // portOwner tells who has a port that p can't be beside, but for the service
 // self: "published by NAME", "Shoal's own: …". Two ports of mode host clash only
 // where their tasks meet, which the scheduler sees to.
-func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
+func (s *State) portOwner(p spec.Port, self string, own []spec.Port) error {
 	if slices.ContainsFunc(own, func(q spec.Port) bool { return s.clash(p, q) }) {
-		return "published by itself"
+		return publishedBy(p, "itself")
 	}
 	if owner := s.routeOwner(p, self); owner != "" {
-		return owner
+		return reservedAs(p, owner)
 	}
 	// A node that comes later with such a port is no reason to refuse every
 	// change of a service that has it: that node says that the port is held.
 	if v := s.services[self]; v == nil || !slices.ContainsFunc(v.Ports, p.Clashes) {
 		if what := s.shoalPort(p); what != "" {
-			return "Shoal's own: " + what
+			return reservedAs(p, "Shoal's own: "+what)
 		}
 	}
 	for _, name := range s.publishers[p.Published] {
 		v := s.services[s.svcNames[name]]
 		for _, q := range v.Ports {
 			if v.ID != self && s.clash(p, q) && (p.Mode != spec.PortHost || q.Mode != spec.PortHost) {
-				return "published by service " + name
+				return publishedBy(p, "service "+name)
 			}
 		}
 	}
 	if p.Mode == spec.PortHost {
-		return ""
+		return nil
 	}
 	var holders []*task
 	for _, t := range s.standalone {
@@ -119,10 +121,18 @@ func (s *State) portOwner(p spec.Port, self string, own []spec.Port) string {
 		}
 	}
 	if len(holders) == 0 {
-		return ""
+		return nil
 	}
 	slices.SortFunc(holders, func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
-	return "published by task " + holders[0].Name
+	return publishedBy(p, "task "+holders[0].Name)
+}
+
+func publishedBy(p spec.Port, owner string) error {
+	return cause.Wrap(cause.AtPort(cause.PortPublished, p.Published, p.Protocol), errors.New("published by "+owner))
+}
+
+func reservedAs(p spec.Port, what string) error {
+	return cause.Wrap(cause.AtPort(cause.PortReserved, p.Published, p.Protocol), errors.New(what))
 }
 
 // shoalPort tells what Shoal itself needs a port for, on whatever node.
@@ -176,25 +186,25 @@ func (s *State) taskPorts(name string, n *node, ports []spec.Port, nets []spec.N
 		return nil, err
 	}
 	out := slices.Clone(ports)
-	free := func(p spec.Port) string {
-		if owner := s.portOwner(p, "", nil); owner != "" {
+	free := func(p spec.Port) error {
+		if owner := s.portOwner(p, "", nil); owner != nil {
 			return owner
 		}
 		if owner := n.portHolder(s, p, nil); owner != "" {
-			return "published by " + owner
+			return publishedBy(p, owner)
 		}
-		return ""
+		return nil
 	}
 	for i, p := range out {
 		if p.Published != 0 {
-			if owner := free(p); owner != "" {
-				return nil, failf(ErrInUse, "task %s: port %d/%s of node %s is %s: choose another", name, p.Published, p.Protocol, n.Name, owner)
+			if owner := free(p); owner != nil {
+				return nil, failf(ErrInUse, "task %s: port %d/%s of node %s is %w: choose another", name, p.Published, p.Protocol, n.Name, owner)
 			}
 			continue
 		}
 		for k := uint16(spec.MinDynamicPort); k <= spec.MaxDynamicPort; k++ {
 			p.Published = k
-			if free(p) == "" && !slices.ContainsFunc(out, p.Clashes) {
+			if free(p) == nil && !slices.ContainsFunc(out, p.Clashes) {
 				break
 			}
 			p.Published = 0

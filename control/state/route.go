@@ -146,8 +146,8 @@ func (s *State) checkRoutes(id string, sp spec.ServiceSpec) error {
 func (s *State) checkProxyPorts(self string) error {
 	for _, number := range []uint16{spec.HTTPPort, spec.HTTPSPort} {
 		p := spec.Port{Published: number, Protocol: spec.TCP, Mode: spec.PortIngress}
-		if owner := s.portOwner(p, self, nil); owner != "" {
-			return failf(ErrInUse, "routes need port %d/tcp, which is %s: free that port first", number, owner)
+		if owner := s.portOwner(p, self, nil); owner != nil {
+			return failf(ErrInUse, "routes need port %d/tcp, which is %w: free that port first", number, owner)
 		}
 	}
 	return nil

@@ -125,7 +125,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if t.Node != "" {
 			return false
 		}
-		t.Status.Message, t.Version = op.Message, s.index
+		t.Status.Message, t.Status.Cause, t.Version = op.Message, op.Cause, s.index
 		return true
 	case OpStop:
 		if op.By != "" {
@@ -187,7 +187,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 	}
 	t := &task{seq: s.seq + 1, rev: v.rev, Task: spec.Task{ID: op.Task, Name: name,
 		Service: v.ID, Slot: op.Slot, Spec: v.Spec.Task, Desired: spec.DesiredRunning, Version: s.index, Created: now,
-		NotBefore: op.NotBefore, Attempt: op.Attempt, Status: spec.TaskStatus{State: spec.TaskPending, Message: op.Message, At: now}}}
+		NotBefore: op.NotBefore, Attempt: op.Attempt, Status: spec.TaskStatus{State: spec.TaskPending, Message: op.Message, Cause: op.Cause, At: now}}}
 	if _, taken := s.taskNames[t.Name]; taken {
 		return false
 	}

@@ -45,7 +45,7 @@ func (s *State) createService(c *CreateService) Result {
 		}
 	}
 	if ending > 0 {
-		return Result{Err: failf(ErrEnding, "service %s is being removed: %d of its tasks have not ended yet: try again in a moment", sp.Name, ending)}
+		return Result{Err: notYetf("service %s is being removed: %d of its tasks have not ended yet", sp.Name, ending)}
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
 	var u undo

@@ -81,7 +81,7 @@ func (s *State) connectable(t *task) error {
 	case s.nodes[t.Node] == nil:
 		return failf(ErrInvalid, "task %s: its node was removed: create a new task with 'shoal run'", t.Name)
 	case t.holds():
-		return failf(ErrEnding, "task %s is just ending: try again in a moment", t.Name)
+		return notYetf("task %s is just ending", t.Name)
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -172,7 +174,7 @@ func (s *State) createTask(c *CreateTask) Result {
 		p := newPlanner(s, c.Created)
 		i, why := p.pick(p.standalone(nets, c.Ports, c.Spec))
 		if i < 0 {
-			return Result{Err: failf(ErrInvalid, "task %s: no node can run it: %s", c.Name, why)}
+			return Result{Err: failf(ErrInvalid, "task %s: no node can run it: %s", c.Name, cause.Text(why))}
 		}
 		n = p.nodes[i]
 	} else if n, err = s.node(c.Node); err != nil {
@@ -217,7 +219,8 @@ func (s *State) createTask(c *CreateTask) Result {
 			}
 		}
 		t.Desired, t.ended = spec.DesiredShutdown, c.Created
-		t.Status = spec.TaskStatus{State: spec.TaskShutdown, Message: spec.NeverStarted, At: c.Created, Released: true}
+		t.Status = spec.TaskStatus{State: spec.TaskShutdown, At: c.Created, Released: true}
+		t.explain(s.rules, cause.New(cause.NeverStarted))
 	}
 	s.seq++
 	s.put(t)
@@ -405,13 +408,22 @@ func (s *State) revivable(t *task) bool {
 	return true
 }
 
+// explain sets a task's message, and its cause if the rules of that level store it.
+func (t *task) explain(rules int, why spec.Cause) {
+	t.Status.Message, t.Status.Cause = cause.Text(why), cause.At(rules, why)
+}
+
+// why returns the cause of a task's message.
+func (t *task) why() spec.Cause { return oldtext.Task(t.Status.Cause, t.Status.Message) }
+
 // lose marks a task of a node that is down.
 func (s *State) lose(t *task, now int64) {
 	t.was, t.ended = t.Status.State, now
-	t.Status.State, t.Status.Message = spec.TaskLost, "its node is down"
+	t.Status.State = spec.TaskLost
+	t.explain(s.rules, cause.New(cause.NodeDown))
 	defer s.taskEvent(t, spec.TaskLost.String())
 	if n := s.nodes[t.Node]; n != nil {
-		t.Status.Message = "node " + n.Name + " is down"
+		t.explain(s.rules, cause.New(cause.NodeDown, cause.Node, n.Name))
 		s.recount(n)
 	}
 	t.Version = s.index

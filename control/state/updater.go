@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -121,7 +122,7 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 				return t, false
 			}
 		case spec.TaskPending:
-			if t != sp.best || sp.ending || t.Status.Message == afterOld || awaitsMove(t) || p.waits(sv.v, t) {
+			if t != sp.best || sp.ending || t.why().Code == cause.WaitsForOld || awaitsMove(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
 			until, past := p.past(max(t.Created, t.NotBefore), monitor)
@@ -171,13 +172,13 @@ func (p *planner) judge(sv *servicePlan) {
 		if !u.st.Back() && u.FailureAction == spec.FailureRollback && v.Previous != nil {
 			state, what = spec.RollbackStarted, "update rolled back"
 		}
-		p.turn(sv, state, what+because(u, firstSlot, first, unplaced))
+		p.turn(sv, state, what+because(u, firstSlot, first, unplaced), first)
 		return
 	}
 	if sv.unmet != "" && sv.v.Spec.Global() && slots > 0 {
 		// What runs stays, as it does of a service with replicas.
 		state, what := u.paused()
-		p.turn(sv, state, what+": "+p.nowhere(sv))
+		p.turn(sv, state, what+": "+cause.Text(p.nowhere(sv)), nil)
 		return
 	}
 	// What is missing comes after this: a mode may have more slots than there are now.
@@ -197,11 +198,16 @@ func (p *planner) judge(sv *servicePlan) {
 	if failed > 0 {
 		msg += fmt.Sprintf(", but for %d of %d replicas", failed, slots) + because(u, firstSlot, first, unplaced)
 	}
-	p.turn(sv, state, msg)
+	p.turn(sv, state, msg, first)
 }
 
-func (p *planner) turn(sv *servicePlan, state, message string) {
-	p.op(ScheduleOp{Kind: OpUpdate, Service: sv.v.ID, ServiceVersion: sv.v.Version, State: state, Message: message})
+// turn takes an update to another state. failed is the task that the message quotes, or nil.
+func (p *planner) turn(sv *servicePlan, state, message string, failed *task) {
+	o := ScheduleOp{Kind: OpUpdate, Service: sv.v.ID, ServiceVersion: sv.v.Version, State: state, Message: message}
+	if failed != nil {
+		o.Cause = failed.why()
+	}
+	p.op(o)
 	sv.up.over = true
 }
 
@@ -326,17 +332,17 @@ func (p *planner) createIn(sv *servicePlan, sp *slotPlan, attempt int, at int64)
 }
 
 // afterOld is why a task waits whose slot stops first.
-const afterOld = "waits for the end of the replica that it replaces"
+var afterOld = cause.New(cause.WaitsForOld)
 
 // createAfter makes a task that waits for the end of the one that it replaces.
 func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int64) {
 	o := p.creation(sv, sp.slot, attempt)
-	o.Message = afterOld
+	o.Cause = afterOld
 	if at > p.now {
 		o.NotBefore = at
 		p.again(at)
-	} else if why := p.nowhereBut(sv, sp); why != "" && !p.s.leaves(sp.stale) {
-		o.Message = why
+	} else if why := p.nowhereBut(sv, sp); why.Code != "" && !p.s.leaves(sp.stale) {
+		o.Cause = why
 	} else {
 		defer p.stop(sp.stale, "")
 	}
@@ -345,12 +351,12 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 
 // nowhereBut tells why no node has room for the successor of a slot's old task, were
 // that gone; empty: one has.
-func (p *planner) nowhereBut(sv *servicePlan, sp *slotPlan) string {
+func (p *planner) nowhereBut(sv *servicePlan, sp *slotPlan) spec.Cause {
 	sv.without = sp.stale
 	defer func() { sv.without = nil }()
 	i, why := p.pickFor(sv, sp.slot)
 	if i >= 0 {
-		return ""
+		return spec.Cause{}
 	}
 	return why
 }
@@ -367,16 +373,16 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 		p.again(t.NotBefore)
 		return
 	}
-	wait := func(why string) {
-		if t.Status.Message != why {
-			p.op(ScheduleOp{Kind: OpWait, Task: t.ID, Version: t.Version, Message: why})
+	wait := func(why spec.Cause) {
+		if t.Status.Message != cause.Text(why) {
+			p.op(ScheduleOp{Kind: OpWait, Task: t.ID, Version: t.Version, Cause: why})
 		}
 	}
 	if sv.up.Order == spec.StopFirst {
 		switch {
 		case sp.stale != nil && sp.stale.Node != "":
 			why := p.nowhereBut(sv, sp)
-			if why != "" && !p.s.leaves(sp.stale) {
+			if why.Code != "" && !p.s.leaves(sp.stale) {
 				wait(why)
 				return
 			}
@@ -407,7 +413,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 	// The new one may need what the old one has: a port of the node, an address, room.
 	// Who changed nodes' labels wants the tasks away; who changed the service has perhaps
 	// mistyped, and keeps what runs.
-	if p.s.leaves(sp.stale) || (!sv.up.st.Active() && !p.stays(sv, sp.stale)) || p.nowhereBut(sv, sp) == "" {
+	if p.s.leaves(sp.stale) || (!sv.up.st.Active() && !p.stays(sv, sp.stale)) || p.nowhereBut(sv, sp).Code == "" {
 		p.stop(sp.stale, "")
 	}
 }
@@ -425,7 +431,7 @@ func (s *State) turnUpdate(v *service, op ScheduleOp, now int64) bool {
 		return false
 	}
 	was := v.Update
-	next := &spec.UpdateStatus{State: op.State, StartedAt: was.StartedAt, Since: was.Since, Message: op.Message}
+	next := &spec.UpdateStatus{State: op.State, StartedAt: was.StartedAt, Since: was.Since, Message: op.Message, Cause: op.Cause}
 	switch op.State {
 	case spec.UpdateCompleted, spec.RollbackCompleted:
 		next.CompletedAt = now

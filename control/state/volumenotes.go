@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -55,6 +56,7 @@ type VolumeWarning struct {
 	Node    string // ID of the node that has the data
 	Message string
 	Hint    string
+	Slot    int // of the replica that waits or stays
 }
 
 // VolumeWarnings returns all warnings about volumes.
@@ -80,7 +82,7 @@ func (vs *volumes) warnings() (out []VolumeWarning) {
 		if n := vs.env.nodeWithID(m.Leftover); n != nil && n.Status != spec.NodeReady {
 			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", n.ID,
 				fmt.Sprintf("%s is down, and still has a copy of %s that a move has left there", n.Name, volumesText(m.Volumes)),
-				"bring " + n.Name + " back, which removes the copy, or remove the node"})
+				"bring " + n.Name + " back, which removes the copy, or remove the node", 0})
 		}
 	}
 	return out
@@ -102,7 +104,7 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 			return append(out, VolumeWarning{spec.VolumeFailsOver, u.Name, name, "",
 				fmt.Sprintf("service %s was created by an earlier version: if the node with volume %s fails, "+
 					"the replica starts on another node without its data", name, u.Name),
-				fmt.Sprintf("run 'shoal svc update --on-missing-volume wait %s', or choose 'empty' to keep this", name)})
+				fmt.Sprintf("run 'shoal svc update --on-missing-volume wait %s', or choose 'empty' to keep this", name), 0})
 		}
 	}
 	return out
@@ -112,7 +114,7 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 // if neither is the case.
 func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 	n := p.s.nodes[t.Node]
-	if !t.Live() || n == nil && !strings.HasPrefix(t.Status.Message, spec.WaitsForData) {
+	if !t.Live() || n == nil && t.why().Code != cause.WaitsForData {
 		return VolumeWarning{}
 	}
 	if n != nil && (len(t.volumes.Names) == 0 || keeps(n) && allow(p.s.rulesOf(v), n.Node)) {
@@ -122,7 +124,7 @@ func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 	if len(bound) == 0 || n != nil && p.s.volumes.activeMove(bound[0].volume) != nil {
 		return VolumeWarning{}
 	}
-	w := VolumeWarning{Volume: bound[0].volume, Service: v.Spec.Name, Node: bound[0].copies[0].Node}
+	w := VolumeWarning{Slot: t.Slot, Volume: bound[0].volume, Service: v.Spec.Name, Node: bound[0].copies[0].Node}
 	if n != nil && !keeps(n) {
 		if !p.s.volumes.anchored(v, t.Slot, n) {
 			return VolumeWarning{}
@@ -167,13 +169,13 @@ func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
 				fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
 					c.LeftBy, vol.name, vs.copyNode(now), name),
 				fmt.Sprintf("to return to that data, scale %s to 0, run 'shoal volume rm --node %s %s', and scale it up; "+
-					"to give it up, run %s", c.LeftBy, vs.copyNode(now), vol.name, remove)})
+					"to give it up, run %s", c.LeftBy, vs.copyNode(now), vol.name, remove), 0})
 		} else if service, now := vs.soleWriter(vol); now != nil && now != c && c.Used == 0 && c.hasData() &&
 			len(vs.holders(c.Node, vol.name)) == 0 {
 			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, service, c.Node,
 				fmt.Sprintf("service %s uses volume %s on %s, and %s has a volume of that name with other data",
 					service, vol.name, vs.copyNode(now), name),
-				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove)})
+				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove), 0})
 		}
 	}
 	return out

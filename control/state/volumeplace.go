@@ -3,8 +3,8 @@ package state
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -120,35 +120,35 @@ func (vs *volumes) accepts(v *service, slot int, n *node) bool {
 }
 
 // pickFor is pick for the next task of a slot.
-func (p *planner) pickFor(sv *servicePlan, slot int) (int, string) {
+func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	v := sv.v
 	if sv.home = sv.mode.home(p, slot); len(v.Spec.Task.Mounts) == 0 {
 		return p.pick(sv)
 	}
 	p.prepare(sv)
 	defer func() { sv.only = nil }()
-	among := func(ok func(n *node) bool) (int, string) {
+	among := func(ok func(n *node) bool) (int, spec.Cause) {
 		sv.only = func(i int) bool { return ok(p.nodes[i]) && p.s.volumes.opensFor(v, slot, p.nodes[i]) }
 		return p.pick(sv)
 	}
 	all := p.s.volumes.allDataOf(v, slot)
 	for _, d := range all {
 		if m := p.s.volumes.moveAt(d.volume, d.copies[0].Node); m != nil && blocks(m, d.copies[0].Node) {
-			return -1, fmt.Sprintf("%s %s to %s", spec.WaitsForMove, d.volume, p.s.nodeName(m.To))
+			return -1, cause.New(cause.WaitsForMove, cause.Volume, d.volume, cause.Node, p.s.nodeName(m.To))
 		}
 	}
 	bound := slices.DeleteFunc(slices.Clone(all), func(d data) bool { return !d.binds })
 	if len(bound) > 0 && v.waitsForData() {
 		i, _ := among(func(n *node) bool { return !slices.ContainsFunc(bound, func(d data) bool { return !d.on(n.ID) }) })
 		if i < 0 {
-			cause, hint := p.dataOutOfReach(sv, bound)
-			return -1, spec.WaitsForData + ": " + cause + spec.BeforeChoices + hint
+			why, hint := p.dataOutOfReach(sv, bound)
+			return -1, cause.New(cause.WaitsForData, cause.Detail, why, cause.Choices, hint)
 		}
-		return i, ""
+		return i, spec.Cause{}
 	}
 	for _, nodes := range p.preferred(sv, slot, all) {
 		if i, _ := among(func(n *node) bool { return slices.Contains(nodes, n.ID) }); i >= 0 {
-			return i, ""
+			return i, spec.Cause{}
 		}
 		if p.makesRoom(sv, slot, nodes) {
 			return -1, afterOld
@@ -236,7 +236,7 @@ func (p *planner) noteClaims(sv *servicePlan, slot, node int) {
 }
 
 // awaitsMove reports whether a task has no node because its volume is being moved.
-func awaitsMove(t *task) bool { return strings.HasPrefix(t.Status.Message, spec.WaitsForMove) }
+func awaitsMove(t *task) bool { return t.why().Code == cause.WaitsForMove }
 
 // dataOutOfReach says why a replica can't run where its data is, and what its user can do.
 func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (cause, hint string) {

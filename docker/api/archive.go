@@ -16,6 +16,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -75,7 +77,7 @@ func (c *copied) next() (*shoalv1.CopyResponse, error) {
 		return nil, c.s.c.Explain(err)
 	case m.GetFailed() != "":
 		code := http.StatusBadRequest
-		if text := m.GetFailed(); strings.Contains(text, "no such file") || strings.Contains(text, "not found") || strings.Contains(text, "does not exist") {
+		if causeof.Copy(m).Code == cause.NoFile {
 			code = http.StatusNotFound
 		}
 		return nil, status(code, "%s", m.GetFailed())

@@ -15,9 +15,10 @@ import (
 	"github.com/moby/term"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -243,10 +244,10 @@ func (s *Server) converse(ctx context.Context, x *session, in io.Reader, out, er
 
 // exitOf is the exit status, as shells have it, of a command that could not be started.
 func exitOf(err error) int {
-	switch m := client.Message(err); {
-	case strings.Contains(m, "executable file not found"), strings.Contains(m, "no such file"):
+	switch causeof.Error(err).Code {
+	case cause.NoFile:
 		return 127
-	case strings.Contains(m, "permission denied"):
+	case cause.NoPermission:
 		return 126
 	}
 	return 1

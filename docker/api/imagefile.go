@@ -10,12 +10,14 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 )
 
 // imageLoad takes an archive of 'docker save' into this node.
 func (s *Server) imageLoad(w http.ResponseWriter, r *http.Request) error {
 	names, err := s.load(r.Context(), r.Body)
-	if err != nil && strings.HasPrefix(message(err), "not an archive") { // which clients look for in the stream
+	if causeof.Error(err).Code == cause.BadArchive { // which clients look for in the stream
 		w.Header().Set("Content-Type", "application/json")
 		return (&progress{w: w, begun: true}).end(err)
 	}

@@ -4,12 +4,13 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/image"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 )
 
 func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
@@ -37,8 +38,8 @@ func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) removeImage(ctx context.Context, i *nodeImage, ref string, force bool) ([]image.DeleteResponse, error) {
 	resp, err := s.c.Node.ImageRemove(ctx, connect.NewRequest(&shoalv1.ImageRemoveRequest{Image: ref, Force: force}))
 	if err != nil {
-		if text := message(err); strings.Contains(text, " is used by ") {
-			return nil, status(http.StatusConflict, "conflict: %s", text)
+		if causeof.Error(err).Code == cause.InUse {
+			return nil, status(http.StatusConflict, "conflict: %s", message(err))
 		}
 		return nil, absent(err, "No such image: %s", ref)
 	}

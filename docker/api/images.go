@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"runtime"
 	"strings"
 
@@ -18,6 +17,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 )
 
 // familiar is the name of an image as people type it.
@@ -82,9 +83,6 @@ func otherPlatform(r *http.Request) string {
 	return fmt.Sprintf("platform %s is ignored: this node runs linux/%s", want, runtime.GOARCH)
 }
 
-// retrying ends what a pull says of itself when it has failed, and tries again.
-var retrying = regexp.MustCompile(`: trying again in [0-9a-z.]+$`)
-
 // imagePull pulls an image to this node, and tells how far it is, a line each.
 func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 	name, tag := r.FormValue("fromImage"), r.FormValue("tag")
@@ -122,7 +120,7 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 			err = p.layer(m.Layer)
 		case !p.begun:
 			err = p.say(jsonstream.Message{ID: tag, Status: "Pulling from " + repository(name)})
-		case retrying.MatchString(m.Progress):
+		case causeof.Pull(m).Code == cause.PullRetry:
 			err = p.say(jsonstream.Message{Status: m.Progress})
 		}
 		if err != nil {

@@ -17,6 +17,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/execfault"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -178,7 +180,7 @@ func (s *Server) start(ctx context.Context, c containers.Container, req *shoalv1
 		return status(http.StatusConflict, "container is marked for removal and cannot be started")
 	}
 	err := s.change(ctx, nil, req)
-	if err != nil && strings.Contains(message(err), " is published by ") { // tools look for Docker's words
+	if causeof.Error(err).Code == cause.PortPublished { // tools look for Docker's words
 		err = status(http.StatusInternalServerError, "port is already allocated: %s", message(err))
 	}
 	if err == nil {

@@ -9,13 +9,14 @@ import (
 	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -128,7 +129,7 @@ func controlAddrs(advertise, listen string) (_, _ string, port int32) {
 func already(err error) error {
 	if connect.CodeOf(err) == connect.CodeFailedPrecondition {
 		_, text := statusOf(err)
-		if strings.Contains(text, "already in cluster") {
+		if causeof.Error(err).Code == cause.InCluster {
 			text = `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`
 		}
 		return status(http.StatusServiceUnavailable, "%s", text)

@@ -5,13 +5,14 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/volume"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 )
 
 // anonymousLabel marks a volume whose name nobody has chosen, from version 1.42 of the API on.
@@ -107,7 +108,7 @@ func (s *Server) volumeRemove(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
 	if _, err := s.c.Node.VolumeRemove(r.Context(), connect.NewRequest(&shoalv1.VolumeRemoveRequest{Name: name, Force: flag(r, "force")})); err != nil {
 		if code, text := statusOf(err); code == http.StatusBadRequest { // in use
-			if strings.Contains(text, " is used by ") { // tools look for Docker's words
+			if causeof.Error(err).Code == cause.InUse { // tools look for Docker's words
 				text = "remove " + name + ": volume is in use - " + text
 			}
 			return status(http.StatusConflict, "%s", text)

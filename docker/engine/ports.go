@@ -9,12 +9,12 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -87,9 +87,10 @@ func (c *choice) next() error {
 // avoid moves a port of a range on if the managers refused it, as they know of ports that no socket
 // has here. It returns nil then, and otherwise the reason to give up.
 func (cs choices) avoid(refusal error) error {
+	why := causeof.Error(refusal)
 	for i, c := range cs {
 		if c.first < c.last && connect.CodeOf(refusal) == connect.CodeFailedPrecondition &&
-			strings.Contains(client.Message(refusal), fmt.Sprintf("port %d/%s ", c.Published, c.Protocol)) {
+			cause.IsAt(why, c.Published, c.Protocol) {
 			return cs[i].next()
 		}
 	}

@@ -20,6 +20,7 @@
 package nft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/reconcile"
@@ -354,7 +356,7 @@ func (d *Dataplane) Apply(ctx context.Context, rop reconcile.Op) error {
 		return fmt.Errorf("operation %s is not an ingress operation", rop)
 	}
 	if op.Verb == ingress.Refuse {
-		return fmt.Errorf("%s on this node: stop that program, or publish another port", op.Target)
+		return heldError(op.Target)
 	}
 	netns := ingress.NetnsOf(op.Target)
 	err := d.do(netns, func() error {
@@ -687,4 +689,16 @@ func probe() error {
 		return fmt.Errorf("kernel lacks nftables number generators (nft_numgen module): %w", err)
 	}
 	return nil
+}
+
+// heldError returns the error for a port that another program holds.
+func heldError(o ingress.Object) error {
+	h, _ := o.(ingress.Holder)
+	c := cause.AtPort(cause.PortHeld, h.Published, h.Protocol)
+	if at := cmp.Or(h.At, h.Addr); at.IsValid() {
+		c = cause.With(c, cause.Address, at.String())
+	} else if h.V6 {
+		c = cause.With(c, cause.Address, "::")
+	}
+	return cause.Wrap(c, fmt.Errorf("%s on this node: stop that program, or publish another port", o))
 }

@@ -2,13 +2,16 @@ package access
 
 import (
 	"encoding/json"
-	"regexp"
+	"maps"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -33,12 +36,13 @@ func hide(m protoreflect.Message, see See, own func(proto.Message) bool) {
 		env = withoutValues(t.Env)
 		defer func() { t.Env = env }()
 	}
+	hideByCause(m.Interface())
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case seeOf(f) < see:
 			m.Clear(f)
 		case f.Kind() == protoreflect.StringKind && !f.IsList():
-			m.Set(f, protoreflect.ValueOfString(withoutOutput(v.String())))
+			m.Set(f, protoreflect.ValueOfString(oldtext.WithoutOutput(v.String())))
 		default:
 			eachMessage(f, v, func(inner protoreflect.Message) { hide(inner, see, own) })
 		}
@@ -49,9 +53,13 @@ func hide(m protoreflect.Message, see See, own func(proto.Message) bool) {
 		if action, _, ok := strings.Cut(v.Action, ":"); ok && strings.HasPrefix(action, "exec_") {
 			v.Action = action // the rest is a command line
 		}
-		for key, text := range v.Attributes {
-			v.Attributes[key] = withoutOutput(text)
+		hideQuoted(v.Attributes)
+	case *shoalv1.Cause:
+		delete(v.Args, cause.Output)
+		if detail := v.Args[cause.Detail]; oldtext.WithoutOutput(detail) != detail {
+			v.Args = map[string]string{cause.Detail: detail} // the message ends within it
 		}
+		hideQuoted(v.Args)
 	case *shoalv1.ImageInspectResponse:
 		v.Config = hideImage(v.Config)
 	}
@@ -67,14 +75,41 @@ func withoutValues(env []string) (out []string) {
 	return out
 }
 
-// checkOutput matches a message with the output of a health check, which counts as a log.
-var checkOutput = regexp.MustCompile(`(?s)(exit status \d+): .*`)
-
-func withoutOutput(text string) string {
-	if !strings.Contains(text, "exit status ") {
-		return text
+// hideByCause applies hideOutput to the messages that have a task's cause.
+func hideByCause(m proto.Message) {
+	switch v := m.(type) {
+	case *shoalv1.TaskStatus:
+		v.Message = hideOutput(v.Message, v.Cause)
+	case *shoalv1.UpdateStatus:
+		v.Message = hideOutput(v.Message, v.Cause)
+	case *shoalv1.LocalTask:
+		v.Error = hideOutput(v.Error, v.Cause)
+	case *shoalv1.Event:
+		if message, ok := v.Attributes["message"]; ok {
+			v.Attributes["message"] = hideOutput(message, v.Cause)
+		}
 	}
-	return checkOutput.ReplaceAllString(text, "$1")
+}
+
+// hideOutput removes the output of a health check, which counts as a log, from a cause and from the message that
+// quotes it. The message ends where the output began, so the arguments of its rest go, too.
+func hideOutput(message string, c *shoalv1.Cause) string {
+	if c.GetArgs()[cause.Output] == "" {
+		return message
+	}
+	whole := cause.Outcome(api.ToCause(c))
+	maps.DeleteFunc(c.Args, func(name, _ string) bool { return name != cause.ExitCode })
+	if before, _, found := strings.Cut(message, whole); found && whole != "" {
+		return before + cause.Outcome(api.ToCause(c))
+	}
+	return cause.Text(api.ToCause(c)) // a node with other words has made the message
+}
+
+// hideQuoted removes the output of health checks from texts that come without their cause.
+func hideQuoted(texts map[string]string) {
+	for key, text := range texts {
+		texts[key] = oldtext.WithoutOutput(text)
+	}
 }
 
 // hideImage returns an image's configuration without the values of variables, also those in its history.

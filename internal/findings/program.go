@@ -97,7 +97,7 @@ func unserved(x spec.Port, socks, free []Socket) (*Finding, time.Duration) {
 	f := &Finding{Kind: Port, Target: Target(x.Target, x.Protocol), Hint: "make it listen on " + target + ", or don't publish that port"}
 	leads := fmt.Sprintf("port %s leads to %s, but the program listens ", portText(x.Published, x.Protocol), target)
 	if len(public(socks)) == 0 {
-		f.Kind, f.Message = NoPort, leads+noPort
+		f.Kind, f.Message, f.NoSocket = NoPort, leads+noPort, len(servers(socks)) == 0
 		if local := servers(socks); len(local) > 0 {
 			f.Message, f.Hint = leads+"only on "+list(local, address), "make it listen on port "+target+" of 0.0.0.0"
 		}

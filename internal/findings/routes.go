@@ -31,6 +31,8 @@ func unrouted(to uint16, socks []Socket) (*Finding, time.Duration) {
 	f.Kind, f.Message, f.Hint = NoPort, leads+noPort, fmt.Sprintf("make it listen on port %d of 0.0.0.0", to)
 	if local := servers(socks); len(local) > 0 {
 		f.Message = leads + "only on " + list(local, address)
+	} else {
+		f.NoSocket = true
 	}
 	return f, startTime
 }

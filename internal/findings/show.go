@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -49,11 +52,13 @@ func Line(f *Finding) string {
 // program takes connections, so the finding replaces "listens on no port".
 func Message(t *shoalv1.Task) string {
 	message, f := t.GetStatus().GetMessage(), t.GetFinding()
-	if f == nil || f.Early && f.Kind == NoPort && strings.HasSuffix(f.Message, noPort) {
+	if f == nil || f.Early && f.Kind == NoPort && (f.NoSocket || oldtext.NoSocket(f.Message)) {
 		return message
 	}
-	rest := strings.TrimPrefix(strings.TrimPrefix(message, spec.Idle), "; ")
-	return strings.TrimSuffix(Line(f)+"; "+rest, "; ")
+	if c := causeof.Task(t); c.Code == cause.Idle {
+		message = c.Arg(cause.Note)
+	}
+	return strings.TrimSuffix(Line(f)+"; "+message, "; ")
 }
 
 // Unready returns why a running task without a finding takes no new connections: it has stopped listening, fails its
@@ -63,7 +68,7 @@ func Unready(t *shoalv1.Task) string {
 	if t.GetDesired() != spec.DesiredRunning || st.GetState() != spec.TaskRunning.String() || Of(t) != nil {
 		return ""
 	}
-	if st.GetHealth() == spec.HealthUnhealthy || st.GetPaused() && t.GetService() != "" || strings.HasPrefix(st.GetMessage(), spec.NotListening) {
+	if st.GetHealth() == spec.HealthUnhealthy || st.GetPaused() && t.GetService() != "" || causeof.Task(t).Code == cause.NotListening {
 		return st.GetMessage()
 	}
 	return ""

@@ -21,6 +21,7 @@ import (
 type Change struct {
 	Table, Chain string
 	What         string
+	Marks        bool // it only sets a mark
 }
 
 // Decision is what the chains of a hook did with a packet.
@@ -195,13 +196,19 @@ func (e *evaluation) dropped(c *KernelChain, r *KernelRule, rejected bool) {
 }
 
 func (e *evaluation) changed(c *KernelChain, what string) {
-	e.d.Changes = append(e.d.Changes, Change{e.table.String(), c.Name, what})
+	e.d.Changes = append(e.d.Changes, Change{Table: e.table.String(), Chain: c.Name, What: what})
+}
+
+// marked is changed for the mark of the packet or of its connection.
+func (e *evaluation) marked(c *KernelChain, what string) {
+	e.changed(c, what)
+	e.d.Changes[len(e.d.Changes)-1].Marks = true
 }
 
 // divert notes the first change after which no other rule can translate the packet's destination.
 func (e *evaluation) divert(c *KernelChain, what string) {
 	if e.diverted == nil {
-		e.diverted = &Change{e.tableName(), c.Name, what}
+		e.diverted = &Change{Table: e.tableName(), Chain: c.Name, What: what}
 	}
 }
 
@@ -419,7 +426,7 @@ func (e *evaluation) verdict(c *KernelChain, r *KernelRule, code int32, chain st
 		return drops, nil
 	case VerdictAccept:
 		if e.base.Policy == VerdictDrop {
-			e.d.Accepts = &Change{e.table.String(), c.Name, Text(e.table.Family, r.Exprs, e.named)}
+			e.d.Accepts = &Change{Table: e.table.String(), Chain: c.Name, What: Text(e.table.Family, r.Exprs, e.named)}
 		}
 		return accepts, nil
 	case unix.NFT_JUMP, unix.NFT_GOTO:
@@ -438,7 +445,7 @@ func (e *evaluation) meta(c *KernelChain, key uint32, dst, src []byte) error {
 	if src != nil {
 		if key == unix.NFT_META_MARK {
 			p.Mark = binary.NativeEndian.Uint32(e.reg(src))
-			e.changed(c, fmt.Sprintf("mark %#x", p.Mark))
+			e.marked(c, fmt.Sprintf("mark %#x", p.Mark))
 		}
 		return nil
 	}
@@ -517,7 +524,7 @@ func (e *evaluation) ct(c *KernelChain, data []byte) error {
 	if src := Attr(data, unix.NFTA_CT_SREG); src != nil {
 		if key == unix.NFT_CT_MARK {
 			p.CTMark = binary.NativeEndian.Uint32(e.reg(src))
-			e.changed(c, fmt.Sprintf("connection mark %#x", p.CTMark))
+			e.marked(c, fmt.Sprintf("connection mark %#x", p.CTMark))
 		}
 		return nil
 	}

@@ -161,7 +161,7 @@ func (e *evaluation) target(c *KernelChain, r *KernelRule, name string, info []b
 	case "MARK":
 		if len(info) >= 8 {
 			p.Mark = p.Mark&^native.Uint32(info[4:]) ^ native.Uint32(info)
-			e.changed(c, fmt.Sprintf("mark %#x", p.Mark))
+			e.marked(c, fmt.Sprintf("mark %#x", p.Mark))
 			return none, nil
 		}
 	}

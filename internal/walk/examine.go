@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/spec"
@@ -147,7 +148,7 @@ func (e *examination) walk(start trace.Place, from, to netip.Addr, proto string,
 	if e.err == nil {
 		e.err = e.ctx.Err()
 	}
-	if w.out.Hint != ownHint || w.unsure {
+	if w.out.GetCause().GetCode() != cause.OwnNetwork || w.unsure {
 		return ""
 	}
 	return w.out.Reason

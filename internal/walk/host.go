@@ -7,6 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -30,6 +31,7 @@ func (w *walk) misses(rules *nft.Rules, point string, d nft.Decision, before *nf
 	w.step(point, "misses the published port", place)
 	w.drop(fmt.Sprintf("%s takes %s before Shoal does, and %s (%s)", trace.HostFirewall, what, d.Diverted.What, place),
 		"remove that rule, or publish another port")
+	w.because(cause.HostFirewall)
 	w.out.BySource = d.BySource
 	return true
 }
@@ -85,6 +87,7 @@ func (w *walk) routesAnswer(a *nft.Packet) bool {
 	}
 	if !w.notForwarded(a.IIF) {
 		w.drop(fmt.Sprintf("%s from %s to %s", trace.NoWayBack, from, to), "see 'ip rule', and the tables that it names")
+		w.because(cause.NoWayBack)
 	}
 	w.step("routing", "no route for the answers", "")
 	return false

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -44,20 +45,29 @@ func unplugged(task trace.Place) bool {
 }
 
 // blame ends a packet's way by a fault of the task.
-func (w *walk) blame(format string, args ...any) { w.drop(fmt.Sprintf(format, args...), ownHint) }
+func (w *walk) blame(format string, args ...any) {
+	w.drop(fmt.Sprintf(format, args...), "")
+	w.ownFault()
+}
+
+// ownFault notes that the task has caused the packet's end.
+func (w *walk) ownFault() {
+	w.out.Hint = ownHint
+	w.because(cause.OwnNetwork)
+}
 
 // broken drops the packet, with a hint for namespaces that are Shoal's.
 func (w *walk) broken(reason, hint string) {
-	if w.owned() {
-		hint = ownHint
-	}
 	w.drop(reason, hint)
+	if w.owned() {
+		w.ownFault()
+	}
 }
 
 // resolves walks a query of the task to its name server. It returns nil if the query arrives.
 func (w *walk) resolves(ctx context.Context, req *shoalv1.TraceRequest) (*shoalv1.TraceResponse, error) {
 	resp, err := Walker{}.Walk(ctx, &shoalv1.TraceRequest{Task: req.Task, Protocol: "udp", SrcPort: req.SrcPort, Dst: spec.DNSAddr.String(), DstPort: 53}, w.node)
-	if err != nil || resp.Hint != ownHint {
+	if err != nil || resp.GetCause().GetCode() != cause.OwnNetwork {
 		return nil, err
 	}
 	resp.Reason = "the name doesn't resolve: " + resp.Reason

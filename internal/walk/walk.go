@@ -7,6 +7,7 @@
 package walk
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -23,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -188,12 +190,18 @@ func (w *walk) place(netns string) trace.Place {
 
 func (w *walk) do(fn func() error) error { return nl.Do(w.at.Netns, fn) }
 
-func (w *walk) step(at, text, rule string) {
-	w.out.Steps = append(w.out.Steps, &shoalv1.TraceResponse_Step{Where: w.at.Label, At: at, Text: text, Rule: rule})
+func (w *walk) step(at, text, rule string) *shoalv1.TraceResponse_Step {
+	s := &shoalv1.TraceResponse_Step{Where: w.at.Label, At: at, Text: text, Rule: rule, InNetwork: w.at.Netns != "" && w.at.Task == ""}
+	w.out.Steps = append(w.out.Steps, s)
+	return s
 }
+
+// because sets the cause of the packet's end.
+func (w *walk) because(code string) { w.out.Cause = &shoalv1.Cause{Code: code} }
 
 func (w *walk) drop(reason, hint string) *shoalv1.TraceResponse {
 	w.out.End, w.out.Reason, w.out.Hint = trace.Dropped, reason, hint
+	w.because(cause.Other)
 	return w.out
 }
 
@@ -230,11 +238,13 @@ func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 		w.doubt(x)
 	}
 	for _, c := range d.Changes {
-		w.step(point, c.What, fmt.Sprintf("table %s, chain %s", c.Table, c.Chain))
+		if s := w.step(point, c.What, fmt.Sprintf("table %s, chain %s", c.Table, c.Chain)); c.Marks {
+			s.Kind = cause.StepMark
+		}
 	}
 	if !d.Dropped {
 		if d.Accepts != nil && d.Changes == nil {
-			w.step(point, "accepted", fmt.Sprintf("table %s, chain %s: %s", d.Accepts.Table, d.Accepts.Chain, d.Accepts.What))
+			w.step(point, "accepted", fmt.Sprintf("table %s, chain %s: %s", d.Accepts.Table, d.Accepts.Chain, d.Accepts.What)).Kind = cause.StepAccept
 		}
 		return true
 	}
@@ -258,6 +268,7 @@ func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 	who := "a rule in the namespace of " + w.at.Label
 	if w.at.Netns == "" {
 		who = trace.HostFirewall
+		w.because(cause.HostFirewall)
 	}
 	w.out.Reason = fmt.Sprintf("%s %s %s (%s)", who, verb, describe(p), strings.SplitN(rule, ":", 2)[0])
 	why := reasons[d.Why]
@@ -267,8 +278,9 @@ func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 	switch {
 	case why != "":
 		w.out.Reason = why
+		w.because(cmp.Or(codes[d.Why], cause.Other))
 	case w.owned():
-		w.out.Hint = ownHint
+		w.ownFault()
 	case ours:
 		w.out.Hint = "see 'shoal doctor' on this node"
 	default:
@@ -300,6 +312,9 @@ var reasons = map[string]string{
 	"egress":           trace.NoEgress,
 	"no-router":        "this machine did not forward between these devices before Shoal was started",
 }
+
+// codes has the causes of those reasons that a trace explains further.
+var codes = map[string]string{"policy": cause.Policy, "egress": cause.NoEgress}
 
 // chains say the same of Shoal's chains whose rules have no reason of their own.
 var chains = map[string]string{
@@ -502,7 +517,7 @@ func (w *walk) route(dev string) *route {
 			w.out.Hint = fmt.Sprintf("see '%s'", w.ip("route"))
 		}
 		if w.owned() {
-			w.out.Hint = ownHint
+			w.ownFault()
 		}
 		w.step("routing", "no route to "+dst.String(), "")
 		return nil

@@ -36,6 +36,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/typeurl/v2"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/proc"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -335,7 +336,7 @@ func (e *Executor) Start(ctx context.Context, b runtime.Box) (pid int, err error
 		return err
 	})
 	if err != nil {
-		err = fmt.Errorf("node %s: image %s: %w", e.cfg.Node, shown(b.Spec.Image), err)
+		err = cause.Errorf(cause.NoImage, "node %s: image %s: %w", e.cfg.Node, shown(b.Spec.Image), err)
 	}
 	return pid, err
 }

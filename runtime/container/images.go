@@ -21,6 +21,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -144,22 +145,22 @@ func (e *Executor) prepare(ctx context.Context, t runtime.Task, progress func(st
 	case err != nil && !errdefs.IsNotFound(err):
 		return s, err
 	case err != nil && s.Pull == spec.PullNever:
-		return s, fmt.Errorf("node %[2]s doesn't have image %[1]s, and --pull never forbids pulling it: load it there with 'shoal image load'", shown(s.Image), e.cfg.Node)
+		return s, cause.Errorf(cause.NoImage, "node %[2]s doesn't have image %[1]s, and --pull never forbids pulling it: load it there with 'shoal image load'", shown(s.Image), e.cfg.Node)
 	case err != nil, s.Pull == spec.PullAlways:
 		if err := e.pull(ctx, pulling{image: s.Image, auth: s.RegistryAuth, by: "task", onlyNewest: s.Pull == spec.PullAlways}, progress); err != nil {
-			return s, fmt.Errorf("node %s: %w", e.cfg.Node, err)
+			return s, cause.Errorf(cause.NoImage, "node %s: %w", e.cfg.Node, err)
 		}
 		if img, err = e.find(cctx, c, s.Image); err != nil {
-			return s, fmt.Errorf("node %s: %w", e.cfg.Node, err)
+			return s, cause.Errorf(cause.NoImage, "node %s: %w", e.cfg.Node, err)
 		}
 	}
 	e.used(cctx, c, img) // before it is taken for one that nobody uses
 	cfg, err := imageConfig(cctx, img)
 	if err != nil {
-		return s, fmt.Errorf("node %s: image %s: %w", e.cfg.Node, shown(s.Image), platformError(err))
+		return s, cause.Errorf(cause.NoImage, "node %s: image %s: %w", e.cfg.Node, shown(s.Image), platformError(err))
 	}
 	if err := cfg.apply(&s); err != nil {
-		return s, fmt.Errorf("image %s: %w", shown(s.Image), err)
+		return s, cause.Errorf(cause.NoImage, "image %s: %w", shown(s.Image), err)
 	}
 	if s.Init {
 		s.Command = append(append([]string{initPath, initWord, "--"}, s.Entrypoint...), s.Command...)
@@ -431,7 +432,7 @@ func (e *Executor) RemoveImage(ctx context.Context, ref string, force bool) ([]s
 		return i.Digest == hit[0].Digest && !slices.ContainsFunc(hit, func(h runtime.Image) bool { return h.Ref == i.Ref })
 	})
 	if last && len(hit[0].InUse) > 0 && !force {
-		return nil, fmt.Errorf("image %s is used by task %s: remove that first, or use --force", ref, strings.Join(hit[0].InUse, ", "))
+		return nil, cause.Errorf(cause.InUse, "image %s is used by task %s: remove that first, or use --force", ref, strings.Join(hit[0].InUse, ", "))
 	}
 	c, ctx, err := e.conn(ctx)
 	if err != nil {
@@ -547,7 +548,7 @@ func (e *Executor) Load(ctx context.Context, r io.Reader, name string) (_ []stri
 		if strings.Contains(err.Error(), "might be filtered out") {
 			return nil, fmt.Errorf("the archive holds no image for this node's platform %s", Platform())
 		}
-		return nil, fmt.Errorf("not an archive of 'docker save' or an OCI layout, or damaged: %w", e.unavailable(err))
+		return nil, cause.Errorf(cause.BadArchive, "not an archive of 'docker save' or an OCI layout, or damaged: %w", e.unavailable(err))
 	}
 	if len(imgs) == 0 {
 		return nil, fmt.Errorf("the archive holds no image for this node's platform %s", Platform())

@@ -63,7 +63,7 @@ func TestPullsAreShared(t *testing.T) {
 	silent := func(string) {}
 	first := make(chan error, 1)
 	go func() {
-		first <- fs.join(ctx, pullOf("registry/web:1", ""), silent, func(func(string)) error {
+		first <- fs.join(ctx, pullOf("registry/web:1", ""), silent, func(func(spec.Cause)) error {
 			close(begun)
 			<-end
 			return refused
@@ -71,12 +71,12 @@ func TestPullsAreShared(t *testing.T) {
 	}()
 	<-begun
 	ran := false
-	if err := fs.join(ctx, pullOf("registry/web:1", "a login"), silent, func(func(string)) error { ran = true; return nil }); err != nil || !ran {
+	if err := fs.join(ctx, pullOf("registry/web:1", "a login"), silent, func(func(spec.Cause)) error { ran = true; return nil }); err != nil || !ran {
 		t.Errorf("with a login, beside one without: %v, asked for itself: %t", err, ran)
 	}
 	second := make(chan error, 1)
 	go func() {
-		second <- fs.join(ctx, pullOf("registry/web:1", ""), func(string) {}, func(func(string)) error {
+		second <- fs.join(ctx, pullOf("registry/web:1", ""), func(string) {}, func(func(spec.Cause)) error {
 			return refused // when the first has ended by then
 		})
 	}()

@@ -20,7 +20,9 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // patience bounds what a pull waits for on other nodes.
@@ -457,7 +459,7 @@ func (e *Executor) FetchImage(ctx context.Context, image string, from runtime.Im
 	if nodes == nil {
 		return errors.New("this node is in no cluster")
 	}
-	return e.pulls.join(ctx, pullOf(name, from.Digest), progress, func(say func(string)) error {
+	return e.pulls.join(ctx, pullOf(name, from.Digest), progress, func(say func(spec.Cause)) error {
 		ctx, done, err := e.resume(ctx, name)
 		if err != nil {
 			return err
@@ -465,7 +467,7 @@ func (e *Executor) FetchImage(ctx context.Context, image string, from runtime.Im
 		got := &transfer{}
 		c, ctx, err := e.conn(ctx)
 		if err == nil {
-			err = telling(ctx, got, func(s string) { say("loading " + shown(image) + s) }, func() error {
+			err = telling(ctx, got, func(s string) { say(cause.Otherf("loading %s%s", shown(image), s)) }, func() error {
 				l := newLoan(nodes, from, got, patience{stall: e.cfg.Pull.Stall, inVain: time.Duration(len(from.Nodes)) * e.cfg.Pull.Stall})
 				top, err := l.fill(ctx, c.ContentStore())
 				if errors.Is(err, errNoNode) {

@@ -21,7 +21,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // flights lets one pull of an image serve all who want it.
@@ -35,7 +37,7 @@ type flight struct {
 	err  error
 
 	mu      sync.Mutex
-	said    string
+	said    spec.Cause
 	waiters int // besides the one that made it
 }
 
@@ -58,13 +60,13 @@ func (fs *flights) awaited(key string) bool {
 	return f.waiters > 0
 }
 
-func (f *flight) say(s string) {
+func (f *flight) say(s spec.Cause) {
 	f.mu.Lock()
 	f.said = s
 	f.mu.Unlock()
 }
 
-func (f *flight) saying() string {
+func (f *flight) saying() spec.Cause {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.said
@@ -75,7 +77,8 @@ const progressTime = 500 * time.Millisecond
 
 // join waits for the flight of key, which fn makes if there is none. The flight
 // ends with ctx of the one that made it; who else waits then makes another.
-func (fs *flights) join(ctx context.Context, key string, progress func(string), fn func(say func(string)) error) error {
+func (fs *flights) join(ctx context.Context, key string, progress func(string), fn func(say func(spec.Cause)) error) error {
+	hear := cause.Listener(ctx, progress)
 	for {
 		fs.mu.Lock()
 		if fs.m == nil {
@@ -89,7 +92,7 @@ func (fs *flights) join(ctx context.Context, key string, progress func(string), 
 		}
 		fs.mu.Unlock()
 		if mine {
-			return fs.fly(key, f, progress, fn)
+			return fs.fly(key, f, hear, fn)
 		}
 		t := time.NewTicker(progressTime)
 		f.waits(1)
@@ -102,8 +105,8 @@ func (fs *flights) join(ctx context.Context, key string, progress func(string), 
 			case <-f.done:
 				waiting = false
 			case <-t.C:
-				if s := f.saying(); s != "" {
-					progress(s)
+				if s := f.saying(); s.Code != "" {
+					hear(s)
 				}
 			}
 		}
@@ -115,7 +118,7 @@ func (fs *flights) join(ctx context.Context, key string, progress func(string), 
 }
 
 // fly makes a flight. It ends for all who wait even if fn panics.
-func (fs *flights) fly(key string, f *flight, progress func(string), fn func(say func(string)) error) error {
+func (fs *flights) fly(key string, f *flight, hear func(spec.Cause), fn func(say func(spec.Cause)) error) error {
 	f.err = context.Canceled
 	defer func() {
 		fs.mu.Lock()
@@ -123,9 +126,9 @@ func (fs *flights) fly(key string, f *flight, progress func(string), fn func(say
 		fs.mu.Unlock()
 		close(f.done)
 	}()
-	f.err = fn(func(s string) {
+	f.err = fn(func(s spec.Cause) {
 		f.say(s)
-		progress(s)
+		hear(s)
 	})
 	return f.err
 }
@@ -213,7 +216,7 @@ func (e *Executor) pull(ctx context.Context, q pulling, progress func(string)) (
 		return err
 	}
 	key := pullOf(q.name, q.auth)
-	return e.pulls.join(ctx, key, progress, func(say func(string)) (err error) {
+	return e.pulls.join(ctx, key, progress, func(say func(spec.Cause)) (err error) {
 		ctx, done, err := e.resume(ctx, q.name)
 		if err != nil {
 			return err
@@ -228,7 +231,7 @@ func (e *Executor) pull(ctx context.Context, q pulling, progress func(string)) (
 			}
 			done(err != nil)
 		}()
-		tell := func(s string) { say("pulling " + shown(q.image) + s) }
+		tell := func(s string) { say(cause.Otherf("pulling %s%s", shown(q.image), s)) }
 		for try := 1; ; try++ {
 			before := got.have()
 			err := e.pullOnce(ctx, q, got, tell)
@@ -244,7 +247,8 @@ func (e *Executor) pull(ctx context.Context, q pulling, progress func(string)) (
 			if why = err; err == nil || ctx.Err() != nil || try >= e.cfg.Pull.Tries || !passing(err) || wait > maxRetryAfter {
 				return explainPull(q.image, err)
 			}
-			tell(fmt.Sprintf(": %s: trying again in %s", explainPull(q.image, err), wait.Round(time.Second)))
+			say(cause.New(cause.PullRetry, cause.Detail,
+				fmt.Sprintf("pulling %s: %s: trying again in %s", shown(q.image), explainPull(q.image, err), wait.Round(time.Second))))
 			select {
 			case <-ctx.Done():
 				return ctx.Err()

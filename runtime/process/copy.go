@@ -20,6 +20,7 @@ import (
 	"github.com/moby/go-archive"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 )
 
@@ -139,6 +140,9 @@ func (r *Runtime) copyBelow(ctx context.Context, root *os.File, s runtime.CopySp
 	}
 	err = cmd.Wait()
 	if text := strings.TrimSpace(said.String()); text != "" {
+		if cmd.ProcessState.ExitCode() == exitNoFile {
+			return cause.Errorf(cause.NoFile, "%s", text)
+		}
 		return errors.New(text)
 	}
 	if moved != nil && !errors.Is(moved, syscall.EPIPE) {
@@ -186,10 +190,16 @@ func takeOut(out *bufio.Reader, s runtime.CopySpec) error {
 	return err
 }
 
+// exitNoFile is the exit status of task-copy for a path that doesn't exist.
+const exitNoFile = 3
+
 // copyMain is the process that copies.
 func copyMain([]string) int {
 	if err := copyFiles(os.Stdin, os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, err)
+		if errors.Is(err, fs.ErrNotExist) || cause.In(err).Code == cause.NoFile {
+			return exitNoFile
+		}
 		return 1
 	}
 	return 0
@@ -280,7 +290,7 @@ func copyIn(in io.Reader, path string, source *runtime.CopySource, o *archive.Ta
 	dir := to.Path
 	if source == nil {
 		if !to.Exists {
-			return errors.New("destination does not exist")
+			return cause.Errorf(cause.NoFile, "destination does not exist")
 		}
 		if !to.IsDir {
 			return errors.New("destination must be a directory")

@@ -105,7 +105,7 @@ func (l *logWriter) put() {
 		l.lost += l.lines
 		l.why = err
 		if !losing {
-			l.tell(cause(err))
+			l.tell(bareError(err))
 			time.AfterFunc(logRetry, l.again)
 		}
 	}
@@ -135,7 +135,7 @@ func (l *logWriter) try() error {
 	}
 	out := l.buf
 	if l.lost > 0 {
-		out = append(appendLine(nil, 'e', fmt.Appendf(nil, "[shoal: %d lines of output could not be kept: %v]", l.lost, cause(l.why))), l.buf...)
+		out = append(appendLine(nil, 'e', fmt.Appendf(nil, "[shoal: %d lines of output could not be kept: %v]", l.lost, bareError(l.why))), l.buf...)
 	}
 	n, err := l.f.Write(out)
 	if err == nil {
@@ -149,8 +149,8 @@ func (l *logWriter) try() error {
 	return err
 }
 
-// cause is the error without the path, which says nothing to who reads the output.
-func cause(err error) error {
+// bareError is the error without the path, which says nothing to who reads the output.
+func bareError(err error) error {
 	var pe *os.PathError
 	if errors.As(err, &pe) {
 		return pe.Err

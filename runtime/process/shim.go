@@ -21,6 +21,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/execfault"
 	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/proc"
@@ -557,7 +559,11 @@ func (s *shim) finish(logs *sync.WaitGroup, code int, startErr string) {
 	}
 	s.mu.Unlock()
 	if startErr == "" {
-		startErr = outOfMemory(s.cgroup, code)
+		if startErr = outOfMemory(s.cgroup, code); startErr != "" {
+			final.Cause = cause.New(cause.OutOfMemory)
+		}
+	} else if code == execfault.NotFound || code == execfault.CannotExecute {
+		final.Cause = cause.New(cause.CantStart)
 	}
 	final.State, final.PID, final.ExitCode, final.ExitedAt, final.Err, final.Note = runtime.Exited, 0, code, time.Now(), startErr, ""
 	if err := writeJSON(filepath.Join(s.dir, exitFile), final); err != nil {

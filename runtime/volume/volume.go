@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/runtime/volume/internal/plugin"
 	"github.com/shoalnet/shoal/spec"
@@ -26,7 +27,7 @@ import (
 var ErrNotFound = errors.New("no such volume")
 
 // ErrInUse answers who wants to change or remove a volume that a container has.
-var ErrInUse = errors.New("is used")
+var ErrInUse = cause.Errorf(cause.InUse, "is used")
 
 // Volume is one of them.
 type Volume struct {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/ipvs"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
@@ -211,4 +212,4 @@ func (e *noSchedulerError) Error() string {
 		"run 'modprobe ip_vs_%s' on it (%v)", e.name, e.name, e.err)
 }
 
-func (e *noSchedulerError) Unwrap() error { return e.err }
+func (e *noSchedulerError) Unwrap() error { return cause.Wrap(cause.New(cause.NoScheduler), e.err) }

@@ -7,6 +7,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/peer"
 )
 
@@ -18,6 +20,12 @@ func Invalid(format string, args ...any) error {
 // Precondition returns the error for a request that the node's state doesn't allow.
 func Precondition(format string, args ...any) error {
 	return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
+}
+
+// InCluster returns the error for a node that is asked to create or join a second cluster.
+func InCluster(id string) error {
+	return rpcerr.New(connect.CodeFailedPrecondition,
+		cause.Errorf(cause.InCluster, "this node is already in cluster %s: run 'shoal leave' first", id))
 }
 
 // Removed reports whether the managers say that they don't know this node.

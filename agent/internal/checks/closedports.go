@@ -5,10 +5,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
@@ -44,11 +45,11 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 			closed := fmt.Sprintf("published port %d of %s is closed: %s", p.Published, owner, r.GetReason())
 			switch {
 			case err != nil:
-			case strings.HasPrefix(r.Reason, trace.NoWayBack):
-				out = append(out, doctor.Warn(closed, r.Hint))
+			case causeof.Trace(r).Code == cause.NoWayBack:
+				out = append(out, blockedPort(int(p.Published), closed, r.Hint))
 			// A packet that gets to the hook input is one for which this node has no replica.
-			case !r.BySource && strings.HasPrefix(r.Reason, trace.HostFirewall) && r.Steps[len(r.Steps)-1].At != reserved.Input:
-				out = append(out, doctor.Warn(closed,
+			case !r.BySource && causeof.Trace(r).Code == cause.HostFirewall && r.Steps[len(r.Steps)-1].At != reserved.Input:
+				out = append(out, blockedPort(int(p.Published), closed,
 					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))))
 			}
 		}
@@ -73,8 +74,8 @@ func closedRouteFindings(ctx context.Context, tracer trace.Walker, v *spec.View,
 	for _, port := range []uint32{spec.HTTPPort, spec.HTTPSPort} {
 		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: spec.TCP, Src: someClient(v).String(),
 			SrcPort: 40000, Dst: v.Underlay.Addr.String(), DstPort: port}, n)
-		if err == nil && !r.GetBySource() && strings.HasPrefix(r.GetReason(), trace.HostFirewall) {
-			out = append(out, doctor.Warn(fmt.Sprintf("port %d of the routes is closed: %s", port, r.GetReason()),
+		if err == nil && !r.GetBySource() && causeof.Trace(r).Code == cause.HostFirewall {
+			out = append(out, blockedPort(int(port), fmt.Sprintf("port %d of the routes is closed: %s", port, r.GetReason()),
 				fmt.Sprintf("accept %d/tcp from all clients in that chain", port)))
 		}
 	}

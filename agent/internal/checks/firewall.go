@@ -3,11 +3,13 @@ package checks
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )
@@ -41,7 +43,7 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 			out = append(out, doctor.Warn("can't read the host's firewall rules: "+err.Error(), ""))
 		}
 		for _, r := range rules {
-			out = append(out, doctor.Warn(fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port),
+			out = append(out, blockedPort(r.Port, fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port),
 				r.Advice(nodeAddrs(n.Self, n.Assignment()), r.Port == n.Self.Cluster.DataPathPort && n.Assignment().Encryption().On())))
 		}
 	}
@@ -51,8 +53,8 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 			out = append(out, doctor.Warn("can't read the host's firewall rules: "+err.Error(), ""))
 		}
 		for _, t := range texts {
-			cause, advice, _ := strings.Cut(t, ingress.BeforeAdvice)
-			out = append(out, doctor.Warn(cause, advice))
+			fault, advice, _ := strings.Cut(t, ingress.BeforeAdvice)
+			out = append(out, doctor.Warn(fault, advice))
 		}
 	}
 	if out == nil {
@@ -66,6 +68,11 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 		out = []doctor.Finding{doctor.OK("the host's rules don't block Shoal")}
 	}
 	return out
+}
+
+// blockedPort returns the warning that the host keeps packets from a port.
+func blockedPort(port int, message, hint string) doctor.Finding {
+	return doctor.Warn(message, hint).Because(cause.PortBlocked, cause.Port, strconv.Itoa(port))
 }
 
 // maxTraced bounds the nodes whose packets doctor traces.
@@ -97,7 +104,7 @@ func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node, host trace
 			if err != nil || len(r.Steps) == 0 || r.Steps[len(r.Steps)-1].Rule == "" || r.End == trace.Delivered {
 				continue
 			}
-			out = append(out, doctor.Warn(fmt.Sprintf("packets of %s to port %d don't arrive or get no answer, which the nodes use among themselves: %s", p.Name, x.port, r.Reason), r.Hint))
+			out = append(out, blockedPort(x.port, fmt.Sprintf("packets of %s to port %d don't arrive or get no answer, which the nodes use among themselves: %s", p.Name, x.port, r.Reason), r.Hint))
 		}
 	}
 	return out

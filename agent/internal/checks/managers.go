@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -17,7 +19,7 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 	if here {
 		all, up = 1, 1
 	}
-	var down, blocked []string
+	var down, blocked nodeList
 	ports := map[string]bool{}
 	for _, r := range replies {
 		if !r.manager {
@@ -28,10 +30,10 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 		case r.err == nil:
 			up++
 		case !r.stopped() && !slices.ContainsFunc(silent, func(p spec.Peer) bool { return p.ID == r.id }):
-			blocked = append(blocked, r.where())
+			blocked = append(blocked, r)
 			ports[fmt.Sprintf("%d/tcp", r.port)] = true
 		default:
-			down = append(down, r.where())
+			down = append(down, r)
 		}
 	}
 	need := all/2 + 1
@@ -43,13 +45,14 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 			status, effect = "error", ", so "+nothing
 		}
 		open := strings.Join(slices.Sorted(maps.Keys(ports)), " and ")
-		out = append(out, doctor.Finding{Status: status, Message: fmt.Sprintf("this node can't connect to %s of %s, whose agent runs: a firewall probably drops it%s", open, strings.Join(blocked, ", "), effect), Hint: "open " + open + " only to the nodes' addresses, in the firewalls of that node and of the network"})
+		out = append(out, doctor.Finding{Status: status, Message: fmt.Sprintf("this node can't connect to %s of %s, whose agent runs: a firewall probably drops it%s", open, blocked, effect), Hint: "open " + open + " only to the nodes' addresses, in the firewalls of that node and of the network"}.
+			Because(cause.ManagersBlocked, cause.Nodes, blocked.names(), cause.Port, strconv.Itoa(blocked[0].port)))
 	}
-	names := strings.Join(down, ", ")
 	switch {
 	case noLeader != nil && up < need && len(down) > 0:
-		out = append(out, doctor.Error(fmt.Sprintf("no quorum, so %s; %d of %d managers down: %s", nothing, len(down), all, names),
-			startAgent+"; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left"))
+		out = append(out, doctor.Error(fmt.Sprintf("no quorum, so %s; %d of %d managers down: %s", nothing, len(down), all, down),
+			startAgent+"; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left").
+			Because(cause.NoQuorum, cause.Nodes, down.names()))
 	case noLeader != nil && out == nil:
 		out = append(out, doctor.Error("the managers have no leader, so "+nothing+": "+doctor.OneLine(noLeader.Error()),
 			"wait a few seconds, then restart the managers' agents with 'systemctl restart shoal' (tasks continue)"))
@@ -58,8 +61,9 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 		if spare := up + len(blocked) - need; spare > 0 {
 			rest = fmt.Sprintf("the cluster tolerates the loss of %d more", spare)
 		}
-		out = append(out, doctor.Warn(fmt.Sprintf("%d of %d managers down: %s; %s", len(down), all, names, rest),
-			startAgent+", or replace a lost manager: 'shoal node rm --force', then 'shoal join'"))
+		out = append(out, doctor.Warn(fmt.Sprintf("%d of %d managers down: %s; %s", len(down), all, down, rest),
+			startAgent+", or replace a lost manager: 'shoal node rm --force', then 'shoal join'").
+			Because(cause.ManagersDown, cause.Nodes, down.names()))
 	}
 	if out == nil {
 		out = []doctor.Finding{doctor.OK("the leader responds")}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -47,7 +49,8 @@ func (x Nodes) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	case len(fs) > 0:
 		r.Add("gossip", fs...)
 	case !snap.Synced:
-		r.Add("gossip", doctor.Warn("no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp only between the nodes", n.Self.GossipPort, n.Self.GossipPort)))
+		r.Add("gossip", doctor.Warn("no other node has responded yet", fmt.Sprintf("wait a few seconds, then open %d/tcp and %d/udp only between the nodes", n.Self.GossipPort, n.Self.GossipPort)).
+			Because(cause.NodesSilent, cause.Port, strconv.Itoa(n.Self.GossipPort)))
 	case n.Assignment().IsLarge():
 		r.Add("gossip", doctor.OK(fmt.Sprintf("large cluster: %d partners, %d endpoints", others, len(snap.AllEndpoints().All()))))
 	default:
@@ -65,8 +68,26 @@ type nodeReply struct {
 	ahead    time.Duration // its clock, compared with this node's
 }
 
-// where names a node and its address.
-func (r nodeReply) where() string { return fmt.Sprintf("%s (%s)", r.name, r.addr) }
+// nodeList has the nodes that a finding is about.
+type nodeList []nodeReply
+
+// String names the nodes and their addresses.
+func (l nodeList) String() string {
+	var out []string
+	for _, r := range l {
+		out = append(out, fmt.Sprintf("%s (%s)", r.name, r.addr))
+	}
+	return strings.Join(out, ", ")
+}
+
+// names returns the nodes as an argument of a cause.
+func (l nodeList) names() string {
+	var out []string
+	for _, r := range l {
+		out = append(out, r.name)
+	}
+	return cause.List(out...)
+}
 
 // stopped tells whether the machine responds and its agent doesn't run.
 func (r nodeReply) stopped() bool { return errors.Is(r.err, unix.ECONNREFUSED) }

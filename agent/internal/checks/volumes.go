@@ -1,13 +1,15 @@
 package checks
 
 import (
+	"cmp"
 	"context"
-	"strconv"
-	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -25,7 +27,7 @@ func volumeFindings(o *doctor.Cluster) []doctor.Finding {
 	}
 	told := map[replica]bool{}
 	for _, p := range client.ServiceProblems(o.Services, o.Tasks) {
-		if strings.HasPrefix(p.Task.GetStatus().GetMessage(), spec.WaitsForData) {
+		if causeof.Task(p.Task).Code == cause.WaitsForData {
 			told[replica{p.Service.GetSpec().GetName(), int(p.Task.Slot)}] = true
 		}
 	}
@@ -47,14 +49,7 @@ type replica struct {
 	slot    int
 }
 
-// replicaOf returns the replica that a warning is about, or the zero replica. A warning has no field for the slot,
-// but its message starts with "replica SERVICE.SLOT".
+// replicaOf returns the replica that a warning is about. Its slot is 0 if there is none.
 func replicaOf(w *shoalv1.VolumeWarning) replica {
-	rest, ok := strings.CutPrefix(w.Message, "replica "+w.Service+".")
-	number, _, _ := strings.Cut(rest, " ")
-	slot, err := strconv.Atoi(number)
-	if !ok || err != nil {
-		return replica{}
-	}
-	return replica{w.Service, slot}
+	return replica{w.Service, cmp.Or(int(w.Slot), oldtext.Slot(w.Service, w.Message))}
 }

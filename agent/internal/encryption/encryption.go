@@ -15,6 +15,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
@@ -97,8 +98,9 @@ func (s *Status) cantEncrypt() error {
 		return nil
 	}
 	for _, f := range s.cfg.Overlay.Failed() {
-		if strings.Contains(f.Object, "device "+overlay.WireGuardPrefix) {
-			return errors.New(f.Err)
+		op, _ := f.Failure.Op.(overlay.Op)
+		if _, ok := op.Target.(overlay.WireGuard); ok {
+			return f.Failure.Err
 		}
 	}
 	return nil
@@ -166,7 +168,8 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	}
 	slices.Sort(silent)
 	r.Add("encryption", doctor.Error(fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
-		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", s.cfg.EncryptionPort, s.cfg.EncryptionPort+1)))
+		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", s.cfg.EncryptionPort, s.cfg.EncryptionPort+1)).
+		Because(cause.TunnelsSilent, cause.Nodes, cause.List(silent...)))
 }
 
 // Observed wakes the reports when the node has other keys: nobody can send to it before the

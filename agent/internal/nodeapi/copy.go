@@ -10,7 +10,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/runtime"
 )
@@ -35,7 +37,7 @@ func (a *Server) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.Co
 		return stream.Send(r)
 	}
 	if err := a.copy(ctx, stream, start, send); err != nil {
-		return send(&shoalv1.CopyResponse{Msg: &shoalv1.CopyResponse_Failed{Failed: err.Error()}})
+		return send(&shoalv1.CopyResponse{Msg: &shoalv1.CopyResponse_Failed{Failed: err.Error()}, Cause: api.Cause(cause.In(err))})
 	}
 	return send(&shoalv1.CopyResponse{Msg: &shoalv1.CopyResponse_Done{Done: true}})
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"connectrpc.com/connect"
@@ -16,6 +18,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/runtime"
@@ -80,7 +84,7 @@ func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.Ex
 		proc, err = a.cfg.Runtime.Exec(ctx, t.ID, es)
 	}
 	if err != nil {
-		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("exec in task %s: %w", t.Name, err))
+		return execError(connect.CodeFailedPrecondition, t, err)
 	}
 	defer a.sessions.add(start.Id, proc)()
 	// Ends with the stream, which ends when this handler returns.
@@ -131,9 +135,21 @@ func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.Ex
 		return failed
 	}
 	if err != nil {
-		return connect.NewError(connect.CodeInternal, fmt.Errorf("exec in task %s: %w", t.Name, err))
+		return execError(connect.CodeInternal, t, err)
 	}
 	return send(&shoalv1.ExecResponse{Msg: &shoalv1.ExecResponse_ExitCode{ExitCode: int32(code)}})
+}
+
+// execError returns the error of a command that could not be run. Clients choose their exit status by its cause.
+func execError(code connect.Code, t spec.Task, err error) error {
+	why := cause.Other
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		why = cause.NoFile
+	case errors.Is(err, syscall.EACCES):
+		why = cause.NoPermission
+	}
+	return rpcerr.New(code, cause.Errorf(why, "exec in task %s: %w", t.Name, err))
 }
 
 // comingTask is task for one that was only just made, or started again: it waits until

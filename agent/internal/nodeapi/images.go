@@ -13,7 +13,10 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/images"
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -42,7 +45,7 @@ func imageError(err error) error {
 	case errors.Is(err, context.Canceled):
 		return connect.NewError(connect.CodeCanceled, err)
 	}
-	return connect.NewError(connect.CodeFailedPrecondition, err)
+	return rpcerr.New(connect.CodeFailedPrecondition, err)
 }
 
 func wireImage(i runtime.Image) *shoalv1.Image {
@@ -143,11 +146,12 @@ func (a *Server) ImagePush(ctx context.Context, req *connect.Request[shoalv1.Ima
 func (a *Server) transfer(ctx context.Context, send func(*shoalv1.ImagePullResponse) error, get func(ctx context.Context, progress func(string)) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	err := get(ctx, func(p string) {
-		if send(&shoalv1.ImagePullResponse{Progress: p}) != nil {
+	tell := func(c spec.Cause) {
+		if send(&shoalv1.ImagePullResponse{Progress: cause.Text(c), Cause: api.Cause(c)}) != nil {
 			cancel()
 		}
-	})
+	}
+	err := get(cause.Listen(ctx, tell), func(p string) { tell(cause.Otherf("%s", p)) })
 	if err != nil {
 		return imageError(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -79,14 +80,15 @@ func localTask(record *spec.Task, here runner.Local, runs bool) *shoalv1.LocalTa
 	out := &shoalv1.LocalTask{
 		Task: api.Task(t), Service: t.ServiceName(), Hostname: here.Hostname, Run: int32(t.Status.Run),
 		State: stateOf(t, p, record == nil || here.Removing), Pid: int32(p.PID), ExitCode: int32(p.ExitCode),
-		StartedNs: nanos(p.Started), FinishedNs: nanos(p.Finished), Error: p.Err, FailingChecks: int32(p.Failing),
+		StartedNs: nanos(p.Started), FinishedNs: nanos(p.Finished), FailingChecks: int32(p.Failing),
+		Error: cause.Text(p.Err), Cause: api.Cause(p.Err),
 		Settled: record != nil && settled(*record, here, runs),
 	}
 	if t.Service == "" {
 		out.Restarts = int32(t.Attempt)
 	}
 	if t.Status.State == spec.TaskFailed && p.Started.IsZero() {
-		out.Error = t.Status.Message
+		out.Error, out.Cause = t.Status.Message, api.Cause(t.Status.Cause)
 	}
 	for _, c := range p.Checks {
 		out.Checks = append(out.Checks, &shoalv1.LocalTask_Check{

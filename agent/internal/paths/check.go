@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/findings"
 )
 
@@ -23,20 +25,31 @@ func (w *Watcher) CheckOwn(_ context.Context, node *doctor.Node, r *doctor.Repor
 		return
 	}
 	for _, name := range told {
-		r.Add("paths", doctor.Error(fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, node.Self.Name, node.Self.Addr),
-			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", w.pathPort())))
+		r.Add("paths", w.blockedPath(doctor.Error(fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, node.Self.Name, node.Self.Addr),
+			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", w.pathPort())), node.Self.Name))
 	}
 	for _, d := range dark {
-		r.Add("paths", doctor.Error(
+		r.Add("paths", w.blockedPath(doctor.Error(
 			fmt.Sprintf("%s (%s) is unreachable over VXLAN from %s (%s) for %s, so traffic between their tasks is lost",
 				d.name, d.addr, node.Self.Name, node.Self.Addr, time.Since(d.since).Round(time.Second)),
-			fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", w.pathPort(), node.Self.Addr, d.addr)))
+			fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", w.pathPort(), node.Self.Addr, d.addr)), d.name, node.Self.Name))
 	}
 }
 
 // CheckFar reports the blocked paths between other nodes.
 func (w *Watcher) CheckFar(_ context.Context, n *doctor.Node, r *doctor.Report) {
-	r.Add("paths", farPathFindings(n.Self.Name, n.Cluster().Nodes, w.pathPort())...)
+	for _, f := range farPathFindings(n.Self.Name, n.Cluster().Nodes, w.pathPort()) {
+		r.Add("paths", w.blockedPath(f))
+	}
+}
+
+// blockedPath gives a finding about a path its cause. Of WireGuard's two ports, that names the second.
+func (w *Watcher) blockedPath(f doctor.Finding, nodes ...string) doctor.Finding {
+	port, encrypted := w.cfg.Self().Cluster.DataPathPort, ""
+	if w.cfg.Self().Cluster.Encrypt {
+		port, encrypted = w.cfg.EncryptionPort+1, "true"
+	}
+	return f.Because(cause.PathBlocked, cause.Nodes, cause.List(nodes...), cause.Port, strconv.Itoa(port), cause.Encrypted, encrypted)
 }
 
 // maxFarPaths bounds the paths between other nodes that doctor names.

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -103,8 +105,12 @@ func mtuFindings(self string, devs []string, peers []mtuPeer) []doctor.Finding {
 	for _, dev := range devs {
 		lower = append(lower, fmt.Sprintf("ip link set dev %s mtu %d", dev, least))
 	}
-	return []doctor.Finding{doctor.Error(fmt.Sprintf("the network between %s and %s drops packets longer than %d bytes, but the interfaces have an MTU of %d, so connections hang when they send much", self, strings.Join(short, ", "), least, most),
-		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; ")))}
+	why := cause.New(cause.ShortPaths, cause.Node, self, cause.Nodes, cause.List(short...),
+		cause.Size, strconv.Itoa(least), cause.MTU, strconv.Itoa(most))
+	f := doctor.Error(fmt.Sprintf("the network between %s and %s %s", self, strings.Join(short, ", "), cause.Drops(why)),
+		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; ")))
+	f.Cause = why
+	return []doctor.Finding{f}
 }
 
 // tryMTU sends long packets to the nodes that ask selects. It returns those that it tried.

@@ -4,13 +4,14 @@ import (
 	"net/netip"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/trace"
 )
 
 // Aim turns a trace to a replica into one of the packet that the proxy sends to the replica's slot. If the proxy
 // sends none, Aim returns the trace's result.
 func (p *Proxy) Aim(req *shoalv1.TraceRequest) *shoalv1.TraceResponse {
-	refused := &shoalv1.TraceResponse{End: trace.Refused, Reason: trace.Unused}
+	refused := &shoalv1.TraceResponse{End: trace.Refused, Reason: trace.Unused, Cause: &shoalv1.Cause{Code: cause.UnusedReplica}}
 	now, port := p.planned.Load(), uint16(req.GetDstPort())
 	if now == nil {
 		return refused
@@ -24,7 +25,7 @@ func (p *Proxy) Aim(req *shoalv1.TraceRequest) *shoalv1.TraceResponse {
 			from, _ := netip.ParseAddr(req.GetSrc())
 			if from = now.config.settings.Ruled(now.config.settings.Client(from)); !s.Allows(from, port) {
 				to := now.want.services[id].Replicas[i].Addrs[port]
-				refused.Reason, refused.Src = trace.Policy, from.String()
+				refused.Cause.Code, refused.Reason, refused.Src = cause.Policy, trace.Policy, from.String()
 				refused.Dst, refused.DstPort = to.Addr().String(), uint32(port)
 				return refused
 			}

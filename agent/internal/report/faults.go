@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
@@ -33,7 +35,11 @@ func faultsOf(a *assignment.Assignment, failed []reconcile.ObjectStatus) []*shoa
 		if len(out) == maxFaults {
 			break
 		}
-		out = append(out, &shoalv1.ReportRequest_Fault{Object: id, Message: strings.ToValidUTF8(o.Err[:min(len(o.Err), maxFaultBytes)], "")})
+		f := &shoalv1.ReportRequest_Fault{Object: id, Message: strings.ToValidUTF8(o.Err[:min(len(o.Err), maxFaultBytes)], "")}
+		if o.Failure != nil {
+			f.Cause = api.Cause(cause.In(o.Failure.Err))
+		}
+		out = append(out, f)
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/wake"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -44,16 +45,16 @@ func (r *runner) heedBackend(t spec.Task) bool {
 
 // backendEndpoint returns the state of a backend's endpoints, and the reason unless they are
 // active. Tasks.mu is held.
-func (r *runner) backendEndpoint() (state spec.EndpointState, why string) {
+func (r *runner) backendEndpoint() (state spec.EndpointState, why spec.Cause) {
 	switch {
 	case r.task.Unready != "" && r.backend.listened:
-		return spec.EndpointDraining, r.task.Unready + ": takes no new connections"
+		return spec.EndpointDraining, cause.Otherf("%s: takes no new connections", r.task.Unready)
 	case r.backend.listens:
-		return spec.EndpointActive, ""
+		return spec.EndpointActive, noCause
 	case r.backend.listened:
 		return spec.EndpointDraining, notListening
 	}
-	return spec.EndpointIdle, spec.Idle
+	return spec.EndpointIdle, cause.New(cause.Idle)
 }
 
 // lookAtBackend publishes whether a backend listens. It returns false if the task is no backend.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -17,7 +19,7 @@ import (
 // as in Swarm, for another to be started; a task of its own is not.
 func (r *runner) watchHealth(ctx context.Context, replica bool, h spec.HealthCheck) {
 	r.mu.Lock()
-	well := r.fit.ill == ""
+	well := r.fit.ill == noCause
 	r.mu.Unlock()
 	begun := time.Now()
 	if st, err := r.programState(ctx); err == nil {
@@ -39,7 +41,7 @@ func (r *runner) watchHealth(ctx context.Context, replica bool, h spec.HealthChe
 		switch {
 		case err == nil:
 			well, fails = true, 0
-			r.judge(func(f *fitness) { f.ill = "" })
+			r.judge(func(f *fitness) { f.ill = noCause })
 		case well:
 			if fails++; fails >= h.Retries {
 				r.unhealthy(replica, err)
@@ -47,7 +49,7 @@ func (r *runner) watchHealth(ctx context.Context, replica bool, h spec.HealthChe
 		case time.Since(begun) >= h.Patience():
 			r.unhealthy(replica, err)
 		default:
-			r.judge(func(f *fitness) { f.ill = "not healthy yet: " + err.Error() })
+			r.judge(func(f *fitness) { f.ill = checkCause(cause.NotHealthyYet, err) })
 			wait = h.StartInterval
 		}
 		if !sleep.For(ctx, wait) {
@@ -77,11 +79,19 @@ func (r *runner) checkUnpaused(ctx context.Context, h spec.HealthCheck) error {
 
 func (r *runner) unhealthy(replica bool, err error) {
 	r.judge(func(f *fitness) {
-		f.ill = spec.Unhealthy + err.Error()
+		f.ill = checkCause(cause.Unhealthy, err)
 		if replica {
 			f.dead = f.ill
 		}
 	})
+}
+
+// checkCause returns a cause with the outcome of a health check that failed with err.
+func checkCause(code string, err error) spec.Cause {
+	if c := cause.In(err); c.Code == cause.Exited {
+		return spec.Cause{Code: code, Args: c.Args}
+	}
+	return cause.New(code, cause.Detail, err.Error())
 }
 
 // check runs the health check once; nil is healthy.
@@ -110,7 +120,8 @@ func (r *runner) check(ctx context.Context, h spec.HealthCheck) (err error) {
 		return fmt.Errorf("the check can't be run: %w", err)
 	}
 	if result.ExitCode = max(code, 0); code != 0 {
-		return errors.New(strings.TrimRight(fmt.Sprintf("exit status %d: %s", code, out.String()), ": "))
+		c := cause.New(cause.Exited, cause.ExitCode, strconv.Itoa(code), cause.Output, strings.TrimRight(out.String(), ": "))
+		return cause.Wrap(c, errors.New(cause.Text(c)))
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -27,15 +28,15 @@ func (r *runner) run(ctx context.Context, found *runtime.Status) {
 		again = false
 		switch {
 		case errors.Is(err, errAgain):
-			again = r.anew(ctx, "", 0)
+			again = r.anew(ctx, noCause, 0)
 		case errors.Is(err, errMoved):
-			again = r.anew(ctx, err.Error(), 0)
+			again = r.anew(ctx, cause.Failure(err), 0)
 		case err != nil && r.persists():
-			again = r.anew(ctx, err.Error(), 0)
+			again = r.anew(ctx, cause.Failure(err), 0)
 		case errors.Is(err, runtime.ErrGone):
-			r.state(spec.TaskShutdown, err.Error()) // the managers would keep a failed one for its owner, who is gone, too
+			r.state(spec.TaskShutdown, cause.Failure(err)) // the managers would keep a failed one for its owner, who is gone, too
 		case err != nil:
-			r.state(spec.TaskFailed, err.Error())
+			r.state(spec.TaskFailed, cause.Failure(err))
 		}
 		if !again {
 			r.release(ctx)
@@ -78,7 +79,7 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		if r.cancelled() {
 			return nil
 		}
-		r.state(spec.TaskPreparing, "")
+		r.state(spec.TaskPreparing, noCause)
 	case found.State == runtime.Exited:
 		if r.again(*found) {
 			return errAgain
@@ -128,7 +129,7 @@ func isRunning(found *runtime.Status) bool { return found != nil && found.State 
 func (r *runner) cancelled() bool {
 	why := r.unwanted()
 	if why != "" {
-		r.state(spec.TaskShutdown, why+" before it started")
+		r.state(spec.TaskShutdown, cause.Otherf("%s before it started", why))
 	}
 	return why != ""
 }

@@ -3,9 +3,9 @@ package runner
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -21,7 +21,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 	within := t.ListenWithin
 	r.mu.Lock()
 	open, heard := !r.fit.quiet, r.fit.heard
-	in := open && r.fit.deaf == "" // it is in the balancers, as far as this goes
+	in := open && r.fit.deaf == noCause // it is in the balancers, as far as this goes
 	r.mu.Unlock()
 	begun := time.Now()
 	run := begun // as far as that is known of a program that an earlier agent started
@@ -61,12 +61,12 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		case serves, err != nil && !open && idle:
 			// Where that can't be known, time must do.
 			open, heard, deaf, in = true, true, time.Time{}, true
-			r.judge(func(f *fitness) { f.quiet, f.idle, f.heard, f.deaf = false, false, true, "" })
+			r.judge(func(f *fitness) { f.quiet, f.idle, f.heard, f.deaf = false, false, true, noCause })
 		case err != nil: // not known
 			wait = doubtInterval
 		case maybe && !heard:
 			open, deaf, in = true, time.Time{}, true
-			r.judge(func(f *fitness) { f.quiet, f.idle, f.deaf = false, false, "" })
+			r.judge(func(f *fitness) { f.quiet, f.idle, f.deaf = false, false, noCause })
 		case !open:
 			// Most listen within milliseconds of their start.
 			wait, soon = soon, min(2*soon, ReadyInterval)
@@ -88,7 +88,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		if within > 0 && !heard {
 			if now.Sub(begun) >= within {
 				r.judge(func(f *fitness) {
-					f.dead = fmt.Sprintf("has not listened within %s, as the one does that it was to replace", within)
+					f.dead = cause.Otherf("has not listened within %s, as the one does that it was to replace", within)
 				})
 			}
 			wait = min(wait, doubtInterval)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -134,7 +135,7 @@ func (r *runner) files(ctx context.Context, t spec.Task) ([][]byte, error) {
 			return nil, err
 		}
 		if !said && wait > 500*time.Millisecond {
-			r.state(spec.TaskPreparing, "waiting for a manager to give its secrets and configs: "+err.Error())
+			r.state(spec.TaskPreparing, cause.Otherf("waiting for a manager to give its secrets and configs: %v", err))
 			said = true
 		}
 		r.waitUnless(ctx, wait)
@@ -187,7 +188,7 @@ func (r *runner) fetch(ctx context.Context, t *runtime.Task) error {
 		case s := <-progress:
 			// Each word of it goes through raft.
 			if s != said && time.Since(told) >= progressEvery {
-				r.state(spec.TaskPreparing, s)
+				r.state(spec.TaskPreparing, cause.Otherf("%s", s))
 				said, told = s, time.Now()
 			}
 		}

@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -27,9 +27,9 @@ type Program struct {
 	Started    time.Time // last; zero: never
 	Finished   time.Time
 	ExitCode   int
-	Err        string  // why it last failed to start, or was ended by the machine
-	Checks     []Check // oldest first
-	Failing    int     // checks in a row
+	Err        spec.Cause // why it last failed to start, or was ended by the machine
+	Checks     []Check    // oldest first
+	Failing    int        // checks in a row
 }
 
 // Check is the result of a health check.
@@ -134,7 +134,7 @@ func (r *runner) recordSignal(signal string) {
 func (r *runner) adoptProgram(st runtime.Status) {
 	r.program = Program{Made: true, Running: st.State == runtime.Running, PID: st.PID, Started: st.StartedAt}
 	if st.State == runtime.Exited && !st.StartedAt.IsZero() {
-		r.program.Finished, r.program.ExitCode, r.program.Err = st.ExitedAt, st.ExitCode, st.Err
+		r.program.Finished, r.program.ExitCode, r.program.Err = st.ExitedAt, st.ExitCode, errCause(st)
 	}
 }
 
@@ -160,8 +160,8 @@ func (r *runner) programEnded(st runtime.Status, restarts bool) bool {
 		return false
 	}
 	p.Running, p.Restarting, p.PID = false, restarts, 0
-	p.Finished, p.ExitCode, p.Err = cmp.Or(st.ExitedAt, time.Now()), st.ExitCode, st.Err
-	if strings.Contains(st.Err, "out of memory") {
+	p.Finished, p.ExitCode, p.Err = cmp.Or(st.ExitedAt, time.Now()), st.ExitCode, errCause(st)
+	if p.Err.Code == cause.OutOfMemory {
 		r.cfg.Journal.Container(t, "oom")
 	}
 	r.cfg.Journal.Container(t, "die", "exitCode", strconv.Itoa(st.ExitCode),
@@ -187,7 +187,8 @@ func (r *runner) noteCheck(c Check) {
 func (r *runner) awaitStart(ctx context.Context, made bool) bool {
 	r.mu.Lock()
 	t := r.task
-	r.status = spec.TaskStatus{State: spec.TaskShutdown, Message: spec.NeverStarted, At: t.Created, Released: true}
+	r.status = spec.TaskStatus{State: spec.TaskShutdown, Message: spec.NeverStarted, At: t.Created, Released: true,
+		Cause: cause.New(cause.NeverStarted)}
 	r.adopting = false
 	r.mu.Unlock()
 	r.node.Publish()

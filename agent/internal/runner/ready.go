@@ -3,11 +3,10 @@ package runner
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -24,16 +23,16 @@ const (
 	maxCheckOutput = 200                    // bytes of a check's output that are shown
 )
 
-const notListening = spec.NotListening
+var notListening = cause.New(cause.NotListening)
 
 // fitness is what is known of a program that runs. It is guarded by Tasks.mu.
 type fitness struct {
-	quiet bool   // nothing of it has been open to be reached yet, as far as this agent knows
-	idle  bool   // and it has had its time: it runs all the same
-	heard bool   // it has listened as only servers do
-	deaf  string // it has listened and does not now; ""
-	ill   string // its health check fails, or has not passed yet; ""
-	dead  string // its health check has failed for too long, or it listens too late; ""
+	quiet bool       // nothing of it has been open to be reached yet, as far as this agent knows
+	idle  bool       // and it has had its time: it runs all the same
+	heard bool       // it has listened as only servers do
+	deaf  spec.Cause // it has listened and does not now
+	ill   spec.Cause // its health check fails, or has not passed yet
+	dead  spec.Cause // its health check has failed for too long, or it listens too late
 
 	paused bool // its processes are frozen: nothing is known of it meanwhile
 }
@@ -43,9 +42,9 @@ func (f fitness) health(t spec.Task) string {
 	switch {
 	case t.Spec.Health == nil:
 		return ""
-	case f.ill == "":
+	case f.ill == noCause:
 		return spec.HealthHealthy
-	case strings.HasPrefix(f.ill, spec.Unhealthy):
+	case f.ill.Code == cause.Unhealthy:
 		return spec.HealthUnhealthy
 	}
 	return spec.HealthStarting
@@ -76,12 +75,12 @@ func (r *runner) firstFitness(ctx context.Context, t spec.Task, netns, running b
 		}
 	}
 	if h := t.Spec.Health; h != nil {
-		f.ill = "not healthy yet"
+		f.ill = cause.New(cause.NotHealthyYet)
 		if running && !f.paused {
 			now := h.WithDefaults()
 			now.Timeout = min(now.Timeout, adoptCheck)
 			if r.check(ctx, now) == nil {
-				f.ill = ""
+				f.ill = noCause
 			}
 		}
 	}
@@ -117,10 +116,10 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 	fresh := r.endpoint == nil || *r.endpoint == spec.EndpointStarting || *r.endpoint == spec.EndpointIdle
 	ep, state := spec.EndpointActive, spec.TaskRunning
 	if f.paused {
-		why = "paused: takes no new connections"
+		why = cause.Otherf("paused: takes no new connections")
 	}
 	switch {
-	case why != "":
+	case why != noCause:
 		if ep = spec.EndpointDraining; fresh {
 			ep = spec.EndpointStarting
 		}
@@ -130,13 +129,13 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 	case r.task.ListenWithin > 0 && first && r.looks() && !f.heard:
 		ep, state = spec.EndpointStarting, spec.TaskStarting
 		if f.idle || !f.quiet {
-			why = fmt.Sprintf("does not listen yet, as the one did that it replaces: has %s", r.task.ListenWithin)
+			why = cause.Otherf("does not listen yet, as the one did that it replaces: has %s", r.task.ListenWithin)
 		}
 	case f.quiet:
 		ep = spec.EndpointStarting
 		switch {
 		case f.idle:
-			ep, why = spec.EndpointIdle, spec.Idle
+			ep, why = spec.EndpointIdle, cause.New(cause.Idle)
 		case first:
 			state = spec.TaskStarting
 		}
@@ -146,11 +145,11 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 		f.heard = r.backend.listened
 	}
 	if st.Note != "" {
-		why = strings.TrimPrefix(why+"; "+st.Note, "; ")
+		why = cause.With(why, cause.Note, st.Note)
 	}
 	listened, health := r.status.Listened || f.heard, f.health(r.task)
 	moved := r.endpoint == nil || *r.endpoint != ep
-	same := !moved && r.status.State == state && r.status.Message == why && r.status.Listened == listened && r.status.Health == health && r.status.Paused == f.paused
+	same := !moved && r.status.State == state && r.status.Message == cause.Text(why) && r.status.Listened == listened && r.status.Health == health && r.status.Paused == f.paused
 	r.mu.Unlock()
 	if same {
 		return

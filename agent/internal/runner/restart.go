@@ -1,12 +1,12 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"strconv"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -51,7 +51,7 @@ func (r *runner) rest(ctx context.Context) bool {
 				continue
 			}
 			r.log.Warn("no manager responds; restarting a replica on this node", "task", task.Name)
-			if r.anew(ctx, "", delay) {
+			if r.anew(ctx, noCause, delay) {
 				return true
 			}
 			// It is over, and what was said of its addresses is to be said again.
@@ -85,15 +85,15 @@ func (r *runner) persists() bool {
 
 // anew takes down what is left of a task's run, and waits until it is time for the next:
 // a delay after its end, or 0: Docker's. It is false if none is wanted any more, or ctx has
-// ended. why is what became of that run; "": its program ended.
-func (r *runner) anew(ctx context.Context, why string, delay time.Duration) bool {
+// ended. why is what became of that run; noCause: its program ended.
+func (r *runner) anew(ctx context.Context, why spec.Cause, delay time.Duration) bool {
 	var st runtime.Status
-	if why == "" {
+	if why == noCause {
 		var err error
 		if st, err = r.programState(ctx); err != nil {
 			return false
 		}
-		why = cmp.Or(st.Err, fmt.Sprintf("exit status %d", st.ExitCode))
+		why = endCause(st)
 	}
 	if st.Ran() >= longRun {
 		r.pause = 0
@@ -111,12 +111,13 @@ func (r *runner) anew(ctx context.Context, why string, delay time.Duration) bool
 		r.status.ExitCode, r.status.PID, r.status.Released = st.ExitCode, 0, false
 		r.fell, r.fit, r.named, r.program.Restarting = false, fitness{}, nil, true
 	})
-	r.state(spec.TaskPreparing, fmt.Sprintf("%s; restart %d in %s", why, r.task.Attempt, pause.Round(time.Millisecond)))
+	r.state(spec.TaskPreparing,
+		cause.With(why, cause.Restart, strconv.Itoa(r.task.Attempt), cause.Delay, pause.Round(time.Millisecond).String()))
 	r.takeDown(ctx)
 	for {
 		err := r.rt.Renew(ctx, r.id)
 		if err != nil && ctx.Err() == nil && !r.persists() {
-			r.state(spec.TaskFailed, err.Error())
+			r.state(spec.TaskFailed, cause.Failure(err))
 			return false
 		}
 		r.waitWanted(ctx, pause)
@@ -124,7 +125,7 @@ func (r *runner) anew(ctx context.Context, why string, delay time.Duration) bool
 			return false
 		}
 		if why := r.unwanted(); why != "" {
-			r.state(spec.TaskShutdown, why+" before it started again")
+			r.state(spec.TaskShutdown, cause.Otherf("%s before it started again", why))
 			return false
 		}
 		if err == nil {
@@ -132,7 +133,7 @@ func (r *runner) anew(ctx context.Context, why string, delay time.Duration) bool
 		}
 		r.pause = min(2*r.pause, pauseMost)
 		pause = r.pause
-		r.state(spec.TaskPreparing, fmt.Sprintf("%v; tried again in %s", err, pause))
+		r.state(spec.TaskPreparing, cause.Otherf("%v; tried again in %s", err, pause))
 	}
 }
 
@@ -156,12 +157,12 @@ func (r *runner) takeUp(ctx context.Context) bool {
 			r.next = nil
 		}
 		r.status = spec.TaskStatus{State: spec.TaskPreparing, Run: next.Run, At: time.Now().UnixMilli(), Wired: r.status.Wired}
-		r.program.Err = ""
+		r.program.Err = noCause
 		r.pause, r.fell, r.heard, r.fit = 0, false, false, fitness{}
 	})
 	r.named = nil
 	if err != nil {
-		r.state(spec.TaskFailed, err.Error())
+		r.state(spec.TaskFailed, cause.Failure(err))
 		r.release(ctx)
 		return false
 	}

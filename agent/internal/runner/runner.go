@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -81,10 +82,14 @@ func (r *runner) set(fn func()) {
 	r.node.Publish()
 }
 
-// state records how far the task is.
-func (r *runner) state(s spec.TaskState, msg string) {
+// noCause is the cause of a state that needs no message.
+var noCause spec.Cause
+
+// state records how far the task is, and why.
+func (r *runner) state(s spec.TaskState, why spec.Cause) {
+	msg := cause.Text(why)
 	r.mu.Lock()
-	r.status.State, r.status.Message, r.status.At = s, msg, time.Now().UnixMilli()
+	r.status.State, r.status.Cause, r.status.Message, r.status.At = s, why, msg, time.Now().UnixMilli()
 	r.mu.Unlock()
 	r.node.PublishStatus()
 	r.log.Info("task", "task", r.name(), "state", s, "message", msg)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -44,7 +45,7 @@ func (r *runner) awaitShared(ctx context.Context, id string) (*runner, error) {
 			if other != nil {
 				name = other.name()
 			}
-			r.state(spec.TaskPreparing, fmt.Sprintf("waiting for task %s, whose network it shares, to run", name))
+			r.state(spec.TaskPreparing, cause.Otherf("waiting for task %s, whose network it shares, to run", name))
 			said = true
 		}
 		r.waitWanted(ctx, sharePoll)
@@ -125,7 +126,7 @@ func (r *runner) follow(ctx context.Context) error {
 		return err
 	}
 	if r.unwanted() != "" {
-		return r.stop(ctx, spec.TaskShutdown, "")
+		return r.stop(ctx, spec.TaskShutdown, noCause)
 	}
 	return errMoved
 }

@@ -1,10 +1,11 @@
 package runner
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -16,7 +17,7 @@ func (r *runner) announceFirst(ctx context.Context, t spec.Task, sb spec.Sandbox
 	first := spec.EndpointStarting
 	if running {
 		switch {
-		case fit.paused || r.unwanted() != "" || fit.ill != "" || fit.deaf != "":
+		case fit.paused || r.unwanted() != "" || fit.ill != noCause || fit.deaf != noCause:
 			first = spec.EndpointDraining
 		case !fit.quiet:
 			first = spec.EndpointActive
@@ -43,18 +44,21 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 		r.log.Debug("starting a task before every node confirmed its route", "task", t.Name, "missing", err)
 	}
 	if wait := time.Until(time.UnixMilli(t.NotBefore)); t.NotBefore > 0 && wait > 0 && r.unwanted() == "" {
-		r.state(spec.TaskPreparing, fmt.Sprintf("waiting %s before it starts again", wait.Round(time.Millisecond)))
+		r.state(spec.TaskPreparing, cause.Otherf("waiting %s before it starts again", wait.Round(time.Millisecond)))
 		r.waitUnless(ctx, wait)
 	}
 	if ctx.Err() != nil || r.cancelled() {
 		return errNotStarted
 	}
-	r.state(spec.TaskStarting, "")
+	r.state(spec.TaskStarting, noCause)
 	err = r.rt.Start(ctx, t.ID)
 	if err == nil {
 		r.programStarted(ctx)
 	} else if st, serr := r.programState(ctx); serr == nil && st.State == runtime.Exited {
-		r.set(func() { r.status.ExitCode, r.program.ExitCode, r.program.Err = st.ExitCode, st.ExitCode, err.Error() })
+		err = cause.Wrap(cmp.Or(cause.In(err), cause.New(cause.CantStart)), err)
+		r.set(func() {
+			r.status.ExitCode, r.program.ExitCode, r.program.Err = st.ExitCode, st.ExitCode, cause.Failure(err)
+		})
 	}
 	return err
 }

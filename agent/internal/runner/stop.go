@@ -1,13 +1,16 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
+	"strconv"
 	"syscall"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -15,12 +18,12 @@ import (
 
 // stop ends the task in good order: it is out of every balancer before its
 // program hears of it. as and why are what it is then said to be.
-func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error {
+func (r *runner) stop(ctx context.Context, as spec.TaskState, why spec.Cause) error {
 	r.mu.Lock()
 	served := r.serves()
 	r.mu.Unlock()
 	r.announce(spec.EndpointDraining)
-	r.state(spec.TaskStopping, "draining")
+	r.state(spec.TaskStopping, cause.Otherf("draining"))
 	r.mu.Lock()
 	bound := DrainTimeout
 	if r.left {
@@ -37,7 +40,7 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error 
 	if st, serr := r.programState(ctx); err != nil && ctx.Err() == nil && (serr != nil || st.State == runtime.Running) {
 		r.log.Warn("stopping a task before every node confirmed draining it", "task", r.name(), "error", err)
 	}
-	r.state(spec.TaskStopping, "")
+	r.state(spec.TaskStopping, noCause)
 	r.mu.Lock()
 	signal, grace := r.task.StopWith()
 	r.mu.Unlock()
@@ -73,17 +76,28 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why string) error 
 
 // ended sets the final state of a program that ended by itself.
 func (r *runner) ended(st runtime.Status) {
-	s, msg := spec.TaskFailed, st.Err
+	s, why := spec.TaskFailed, endCause(st)
 	if st.ExitCode == 0 && st.Err == "" {
-		s = spec.TaskComplete
-	} else if msg == "" {
-		msg = fmt.Sprintf("exit status %d", st.ExitCode)
+		s, why = spec.TaskComplete, noCause
 	}
 	if r.unwanted() != "" {
-		s, msg = spec.TaskShutdown, ""
+		s, why = spec.TaskShutdown, noCause
 	}
 	r.set(func() { r.status.ExitCode, r.status.PID = st.ExitCode, 0 })
-	r.state(s, msg)
+	r.state(s, why)
+}
+
+// endCause returns why a program has ended.
+func endCause(st runtime.Status) spec.Cause {
+	return cmp.Or(errCause(st), cause.New(cause.Exited, cause.ExitCode, strconv.Itoa(st.ExitCode)))
+}
+
+// errCause returns the cause of st.Err. A shim outlives the upgrade of its agent, and an older one gives no code.
+func errCause(st runtime.Status) spec.Cause {
+	if st.Cause == noCause {
+		return oldtext.Task(noCause, st.Err)
+	}
+	return cause.With(st.Cause, cause.Detail, st.Err)
 }
 
 // release takes the task off the network and tells the managers that its

@@ -40,17 +40,17 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 			return nil
 		}
 		if r.unwanted() != "" {
-			return r.stop(ctx, spec.TaskShutdown, "")
+			return r.stop(ctx, spec.TaskShutdown, noCause)
 		}
 		r.mu.Lock()
 		dead := r.fit.dead
-		if dead != "" { // what of it is told from here on has it
+		if dead != noCause { // what of it is told from here on has it
 			if r.status.Health = r.fit.health(r.task); r.status.Health == spec.HealthUnhealthy {
 				r.cfg.Journal.Container(r.task, "health_status: "+r.status.Health)
 			}
 		}
 		r.mu.Unlock()
-		if dead != "" {
+		if dead != noCause {
 			return r.stop(ctx, spec.TaskFailed, dead)
 		}
 		if !r.detach(ctx) || !r.rewire(ctx) {

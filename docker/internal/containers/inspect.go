@@ -16,6 +16,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -134,7 +136,7 @@ func (c Container) state() *container.State {
 	out := &container.State{
 		Status: c.Status(), Running: c.Active(), Paused: c.Status() == container.StatePaused,
 		Restarting: c.Status() == container.StateRestarting, Pid: int(l.GetPid()), ExitCode: int(l.GetExitCode()),
-		OOMKilled:  strings.Contains(l.GetError(), "out of memory"),
+		OOMKilled:  causeof.Program(l).Code == cause.OutOfMemory,
 		StartedAt:  instant(l.GetStartedNs()).Format(time.RFC3339Nano),
 		FinishedAt: instant(l.GetFinishedNs()).Format(time.RFC3339Nano),
 	}

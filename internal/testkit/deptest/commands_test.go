@@ -18,7 +18,7 @@ var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/defaults", "./internal/durable", "./internal/findings", "./internal/msgio", "./internal/registryauth",
 	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
-	"./internal/machine", "./internal/sorted",
+	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
 	"./internal/routing",
 }

@@ -44,7 +44,8 @@ status is 1 if there is a problem.
 			}
 			if c.Output == "json" {
 				checks, _ := convert.EachOrError(resp.Msg.Checks, func(ch *shoalv1.DoctorResponse_Check) (map[string]string, error) {
-					return map[string]string{"name": ch.Name, "status": ch.Status, "message": ch.Message, "hint": ch.Hint}, nil
+					return map[string]string{"name": ch.Name, "status": ch.Status, "message": ch.Message, "hint": ch.Hint,
+						"code": ch.GetCause().GetCode()}, nil
 				})
 				objects, _ := convert.EachOrError(resp.Msg.Objects, func(o *shoalv1.DoctorResponse_Object) (map[string]any, error) {
 					return map[string]any{"reconciler": o.Reconciler, "object": o.Object, "phase": o.Phase, "op": o.Op, "since": view.Instant(o.SinceMs), "error": o.Error, "tries": o.Tries}, nil

@@ -3,6 +3,7 @@ package contexts
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -165,8 +166,11 @@ func (c *Context) Accept(ctx context.Context, i peer.Invitation) (_ *shoalv1.Use
 		if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeResourceExhausted {
 			break
 		}
-		text := strings.Replace(cause(err).Error(), "join token", "invitation", 1)
-		text, _, _ = strings.Cut(text, ": run 'shoal token show'")
+		text := cause(err).Error()
+		if wrong, ok := errors.AsType[*peer.WrongClusterError](err); ok {
+			text = strings.Replace(text, wrong.Error(), fmt.Sprintf("the invitation is of another cluster than %s, "+
+				"which is of cluster %s, or of before 'shoal ca rotate' there", wrong.Addr, wrong.Cluster), 1)
+		}
 		failures = append(failures, addr+": "+text)
 		err = fmt.Errorf("no manager has accepted the invitation (%s): if this machine reaches them at another address, "+
 			"give it with --addr", strings.Join(failures, "; "))

@@ -14,6 +14,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -47,7 +49,7 @@ func awaitRunning(ctx context.Context, c *cli.Env, t *shoalv1.Task, runs func())
 		if t.GetStatus().GetRun() < run {
 			continue // the one before ends
 		}
-		if st == spec.TaskFailed && t.GetSpec().GetRestart() != "" && strings.HasPrefix(t.GetStatus().GetMessage(), "exit status ") {
+		if st == spec.TaskFailed && t.GetSpec().GetRestart() != "" && ranToEnd(t) {
 			runs() // it has run, as often as its policy has it
 			return nil
 		}
@@ -58,7 +60,7 @@ func awaitRunning(ctx context.Context, c *cli.Env, t *shoalv1.Task, runs func())
 			}
 			return failed
 		}
-		if t.GetSpec().GetRestart() != "" && st == spec.TaskPreparing && strings.Contains(t.GetStatus().GetMessage(), "; restart ") {
+		if t.GetSpec().GetRestart() != "" && st == spec.TaskPreparing && causeof.Task(t).Arg(cause.Restart) != "" {
 			runs() // it has run
 			return nil
 		}
@@ -78,6 +80,13 @@ func awaitRunning(ctx context.Context, c *cli.Env, t *shoalv1.Task, runs func())
 	}
 }
 
+// ranToEnd reports whether a task's program ran to its own end, even if the kernel killed one of its children.
+func ranToEnd(t *shoalv1.Task) bool {
+	const killed = 128 + 9
+	code := causeof.Task(t).Code
+	return code == cause.Exited || code == cause.OutOfMemory && t.GetStatus().GetExitCode() != killed
+}
+
 // healthSlack is how long after its time a first success of a health check is waited for.
 const healthSlack = 10 * time.Second
 
@@ -88,8 +97,8 @@ func unhealthy(t *shoalv1.Task, since, now time.Time) string {
 	if t.GetStatus().GetState() != spec.TaskStarting.String() {
 		return ""
 	}
-	if why, ok := strings.CutPrefix(msg, spec.Unhealthy); ok {
-		return why
+	if why := causeof.Task(t); why.Code == cause.Unhealthy {
+		return strings.TrimSuffix(cause.Outcome(why)+"; "+why.Arg(cause.Note), "; ")
 	}
 	h := api.ToHealthCheck(t.GetSpec().GetHealth())
 	if h == nil || h.Disabled || since.IsZero() {

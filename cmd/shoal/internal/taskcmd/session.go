@@ -22,6 +22,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -235,16 +237,16 @@ func (s *session) once(out, errs io.Writer) error {
 			return &lostError{errors.New("the node closed the connection without an exit status")}
 		}
 		if err != nil {
-			m := client.Message(err)
+			why := causeof.Error(err).Code
 			switch e := c.API().Explain(err); {
 			case e != err:
 				return e
 			case client.IsRetryable(err):
 				return &lostError{err}
 			case s.start.Attach:
-			case strings.Contains(m, "executable file not found"), strings.Contains(m, "no such file"):
+			case why == cause.NoFile:
 				return &cli.ExitError{Code: 127, Err: err}
-			case strings.Contains(m, "permission denied"):
+			case why == cause.NoPermission:
 				return &cli.ExitError{Code: 126, Err: err}
 			}
 			return err

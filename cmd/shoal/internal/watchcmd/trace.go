@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/trace"
 )
 
@@ -104,12 +105,11 @@ func printPath(c *cli.Env, p trace.Path, wide bool) error {
 	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	var last trace.Step
 	for _, s := range p.Steps {
-		marks := strings.HasPrefix(s.Text, "mark ") || strings.HasPrefix(s.Text, "connection mark ")
-		if marks && !wide {
+		if s.Kind == cause.StepMark && !wide {
 			continue
 		}
 		text := s.Text
-		if s.Rule != "" && (wide || s.Text != "accepted") {
+		if s.Rule != "" && (wide || s.Kind != cause.StepAccept) {
 			text += "  [" + s.Rule + "]"
 		}
 		node, where := s.Node, s.Where

@@ -1,4 +1,4 @@
-package ui
+package problems
 
 import (
 	"testing"
@@ -9,9 +9,9 @@ import (
 // TestNetworkFault checks that a fault between two nodes shows on the networks that use that path.
 func TestNetworkFault(t *testing.T) {
 	nodes := []*shoalv1.NodeInfo{{Name: "a", Unreached: []string{"b"}}, {Name: "b", Unreached: []string{"a"}}, {Name: "c"}, {Name: "d"}}
-	broken := brokenPaths(nodes, []finding{
-		{"c", &check{Name: "mtu", Status: levelError, Message: "the network between c and d drops packets longer than 1300 bytes"}},
-		{"b", &check{Name: "encryption", Status: levelError, Message: "no answer by WireGuard from c, so traffic is lost"}},
+	broken := BrokenPaths(nodes, []Finding{
+		Found("c", &check{Name: "mtu", Status: LevelError, Message: "the network between c and d drops packets longer than 1300 bytes"}),
+		Found("b", &check{Name: "encryption", Status: LevelError, Message: "no answer by WireGuard from c, so traffic is lost"}),
 	})
 	for _, c := range []struct {
 		x, y                 string
@@ -26,8 +26,8 @@ func TestNetworkFault(t *testing.T) {
 		{"b", "c", false, true, "Blocked between b and c"},
 		{"c", "d", false, false, "Long packets are lost between c and d"},
 	} {
-		all := spans{"n": {map[string]bool{c.x: true, c.y: true}, c.published}}
-		if got := all.fault(&shoalv1.Network{Id: "n", Encrypted: c.encrypted}, broken); got != c.want {
+		all := Spans{"n": {map[string]bool{c.x: true, c.y: true}, c.published}}
+		if got := all.Fault(&shoalv1.Network{Id: "n", Encrypted: c.encrypted}, broken); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}

@@ -1,40 +1,37 @@
-package ui
+package problems
 
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// shortPaths matches doctor's finding about paths that drop long packets.
-var shortPaths = regexp.MustCompile(`^the network between (\S+) and (.+?) (drops packets longer than .*)$`)
-
 // mtuProblems returns one problem for all paths that drop packets of the same length, which both of
 // their ends find, and the other findings.
-func mtuProblems(found []finding) (out []problem, rest []finding) {
+func mtuProblems(found []Finding) (out []Problem, rest []Finding) {
 	type fault struct {
 		ends  map[string]map[string]bool // by node: the other ends of its paths
 		hints map[string]string          // by node
 	}
 	faults := map[string]fault{}
 	for _, f := range found {
-		m := shortPaths.FindStringSubmatch(f.Message)
-		if f.Name != "mtu" || m == nil {
+		if f.why.Code != cause.ShortPaths {
 			rest = append(rest, f)
 			continue
 		}
-		x, known := faults[m[3]]
+		node, effect := f.why.Arg(cause.Node), cause.Drops(f.why)
+		x, known := faults[effect]
 		if !known {
 			x = fault{map[string]map[string]bool{}, map[string]string{}}
-			faults[m[3]] = x
+			faults[effect] = x
 		}
-		x.hints[m[1]] = f.Hint
-		for other := range strings.SplitSeq(m[2], ", ") {
-			for _, end := range [][2]string{{m[1], other}, {other, m[1]}} {
+		x.hints[node] = f.Hint
+		for _, other := range cause.NodesOf(f.why) {
+			for _, end := range [][2]string{{node, other}, {other, node}} {
 				if x.ends[end[0]] == nil {
 					x.ends[end[0]] = map[string]bool{}
 				}
@@ -44,8 +41,11 @@ func mtuProblems(found []finding) (out []problem, rest []finding) {
 	}
 	for effect, x := range faults {
 		nodes := slices.Sorted(maps.Keys(x.ends))
+		if len(nodes) == 0 {
+			continue
+		}
 		most := slices.MaxFunc(nodes, func(a, b string) int { return len(x.ends[a]) - len(x.ends[b]) })
-		p := problem{Level: levelError, Title: "The network between " + spec.Few(nodes) + " drops long packets", Text: sentence("it " + effect), Nodes: nodes,
+		p := Problem{Level: LevelError, Title: "The network between " + spec.Few(nodes) + " drops long packets", Text: prose.Sentence("it " + effect), Nodes: nodes,
 			Hint: cmp.Or(x.hints[most], x.hints[slices.Min(slices.Collect(maps.Keys(x.hints)))]), rank: rankPath}
 		switch {
 		case len(nodes) == 2:

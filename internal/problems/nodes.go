@@ -1,28 +1,62 @@
-package ui
+package problems
 
 import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// finding is a warning or problem that doctor found on a node.
-type finding struct {
-	node string // its name; empty: the finding is about the managers' lists
+type check = shoalv1.DoctorResponse_Check
+
+// Finding is a warning or problem that doctor found on a node.
+type Finding struct {
+	node string
 	*check
+	why spec.Cause
 }
+
+// Found returns a finding of the named node. Without a name, the finding is about the managers' lists.
+func Found(node string, c *shoalv1.DoctorResponse_Check) Finding {
+	return Finding{node, c, causeof.Check(c)}
+}
+
+// ByNode orders findings by the names of their nodes.
+func ByNode(a, b Finding) int { return cmp.Compare(a.node, b.node) }
+
+// named returns the nodes that a finding of one of the checks aboutOthers names.
+func (f Finding) named() []string {
+	if !slices.Contains(aboutOthers, f.Name) {
+		return nil
+	}
+	return cause.NodesOf(f.why)
+}
+
+// blockedPort returns the port that the node's own firewall blocks, or "".
+func (f Finding) blockedPort() string {
+	if f.why.Code != cause.PortBlocked {
+		return ""
+	}
+	return f.why.Arg(cause.Port)
+}
+
+// Unreachable is the finding about a ready node that doesn't answer.
+var Unreachable = &check{Name: "agent", Status: LevelWarn,
+	Message: "the agent doesn't answer this manager, so logs, exec and doctor's findings are missing",
+	Hint:    "run 'shoal doctor' there, and open its control port (2377/tcp by default) only to the nodes"}
 
 // aboutOthers are the checks in which many nodes see the same fault, each in its own words.
 var aboutOthers = []string{"managers", "gossip", "clock", "paths"}
 
-// nodeProblems returns one problem for each fault of the nodes, however many nodes notice it.
-func nodeProblems(nodes []*shoalv1.NodeInfo, found []finding) []problem {
+// OfNodes returns one problem for each fault of the nodes, however many nodes notice it.
+func OfNodes(nodes []*shoalv1.NodeInfo, found []Finding) []Problem {
 	paths, found := pathProblems(nodes, slices.Clone(found))
 	mtu, found := mtuProblems(found)
 	return slices.Concat(downProblems(nodes), paths, mtu, doctorProblems(withoutEffects(nodes, withoutMirrored(found))))
@@ -31,7 +65,7 @@ func nodeProblems(nodes []*shoalv1.NodeInfo, found []finding) []problem {
 // maxDown is how many nodes that are down have a problem each. More share one.
 const maxDown = 3
 
-func downProblems(nodes []*shoalv1.NodeInfo) []problem {
+func downProblems(nodes []*shoalv1.NodeInfo) []Problem {
 	var down []*shoalv1.NodeInfo
 	var names []string
 	managers, left := 0, 0
@@ -55,11 +89,11 @@ func downProblems(nodes []*shoalv1.NodeInfo) []problem {
 		return "run 'systemctl start shoal' there; if it is lost, 'shoal node rm --force " + name + "'"
 	}
 	if len(down) > maxDown {
-		return []problem{{Level: levelError, Title: fmt.Sprintf("%d nodes are down", len(down)), Text: spec.Few(names) + "." + quorum, Hint: hint("NODE"), Nodes: names, rank: rankDown}}
+		return []Problem{{Level: LevelError, Title: fmt.Sprintf("%d nodes are down", len(down)), Text: spec.Few(names) + "." + quorum, Hint: hint("NODE"), Nodes: names, rank: rankDown}}
 	}
-	var out []problem
+	var out []Problem
 	for _, n := range down {
-		p := problem{Level: levelError, Title: "Node " + n.Name + " is down", Text: sentence(cmp.Or(n.Message, "it doesn't respond")), Hint: hint(n.Name), Nodes: []string{n.Name}, rank: rankDown}
+		p := Problem{Level: LevelError, Title: "Node " + n.Name + " is down", Text: prose.Sentence(cmp.Or(n.Message, "it doesn't respond")), Hint: hint(n.Name), Nodes: []string{n.Name}, rank: rankDown}
 		if n.Role == spec.RoleManager {
 			p.Title, p.Text = "Manager "+n.Name+" is down", p.Text+quorum
 		}
@@ -68,21 +102,9 @@ func downProblems(nodes []*shoalv1.NodeInfo) []problem {
 	return out
 }
 
-var (
-	neededPort  = regexp.MustCompile(`\b(\d+)/(?:udp|tcp)\b`) // in a hint
-	blockedPort = regexp.MustCompile(`\bport (\d+)\b`)        // in a finding of the check firewall
-)
-
-func portIn(re *regexp.Regexp, text string) string {
-	if m := re.FindStringSubmatch(text); m != nil {
-		return m[1]
-	}
-	return ""
-}
-
 // pathProblems blames broken VXLAN paths on the nodes that have the most of them. It returns the
 // findings that these problems don't cover.
-func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, rest []finding) {
+func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, rest []Finding) {
 	ready, broken := map[string]bool{}, map[string][]string{}
 	for _, n := range nodes {
 		ready[n.Name] = n.Status == spec.NodeReady
@@ -96,19 +118,19 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, re
 		return nil, found
 	}
 	port := "4789"
-	if i := slices.IndexFunc(found, func(f finding) bool { return f.Name == "paths" }); i >= 0 {
-		port = cmp.Or(portIn(neededPort, found[i].Hint), port)
+	if i := slices.IndexFunc(found, func(f Finding) bool { return f.Name == "paths" }); i >= 0 {
+		port = cmp.Or(found[i].why.Arg(cause.Port), port)
 	}
-	rules, cutOff := map[string][]finding{}, map[string]bool{}
+	rules, cutOff := map[string][]Finding{}, map[string]bool{}
 	for _, f := range found {
 		// Nodes that exchange no packets at all take each other for down.
-		silent := slices.DeleteFunc(namedIn(f.Message), func(o string) bool { return !ready[o] })
-		if (f.Name == "gossip" || f.Name == "managers") && f.Status == levelWarn && len(silent) > 0 &&
+		silent := slices.DeleteFunc(f.named(), func(o string) bool { return !ready[o] })
+		if (f.Name == "gossip" || f.Name == "managers") && f.Status == LevelWarn && len(silent) > 0 &&
 			!slices.ContainsFunc(silent, func(o string) bool { return !slices.Contains(broken[f.node], o) }) {
 			for _, name := range append(silent, f.node) {
 				cutOff[name] = true
 			}
-		} else if f.Name == "firewall" && broken[f.node] != nil && portIn(blockedPort, f.Message) == port {
+		} else if broken[f.node] != nil && f.blockedPort() == port {
 			rules[f.node] = append(rules[f.node], f)
 		} else if f.Name != "paths" {
 			rest = append(rest, f)
@@ -122,7 +144,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, re
 			continue
 		}
 		blamed[name] = true
-		p := problem{Level: levelError, Nodes: []string{name}, rank: rankPath, Title: "The overlay network (VXLAN) to " + name + " is blocked",
+		p := Problem{Level: LevelError, Nodes: []string{name}, rank: rankPath, Title: "The overlay network (VXLAN) to " + name + " is blocked",
 			Text: fmt.Sprintf("Traffic between its tasks and those on %s is lost.", spec.Few(broken[name])),
 			Hint: "open " + port + "/udp only between the nodes, in both directions, in the firewalls of the nodes and of the network"}
 		if others := broken[name]; len(others) == 1 && rules[name] == nil {
@@ -145,7 +167,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []finding) (out []problem, re
 
 // withoutEffects drops what nodes say about others if the cause has its own problem: the others
 // are down, or a firewall's rule blocks the port.
-func withoutEffects(nodes []*shoalv1.NodeInfo, found []finding) []finding {
+func withoutEffects(nodes []*shoalv1.NodeInfo, found []Finding) []Finding {
 	status := map[string]string{}
 	for _, n := range nodes {
 		status[n.Name] = n.Status
@@ -153,45 +175,43 @@ func withoutEffects(nodes []*shoalv1.NodeInfo, found []finding) []finding {
 	blocked := map[[2]string]bool{} // node and port
 	named := map[string]bool{}
 	for _, f := range found {
-		for _, name := range namedIn(f.Message) {
+		for _, name := range f.named() {
 			named[name] = true
 		}
-		if port := portIn(blockedPort, f.Message); f.Name == "firewall" && port != "" {
+		if port := f.blockedPort(); port != "" {
 			blocked[[2]string{f.node, port}] = true
 		}
-		if f.Name == "managers" && f.Status == levelError && len(nodes) == 0 {
-			for _, name := range namedIn(f.Message) { // no leader can say that they are down
+		if f.Name == "managers" && f.Status == LevelError && len(nodes) == 0 {
+			for _, name := range f.named() { // no leader can say that they are down
 				status[name] = spec.NodeDown
 			}
 		}
 	}
-	return slices.DeleteFunc(found, func(f finding) bool {
-		if f.check == unreachable {
+	return slices.DeleteFunc(found, func(f Finding) bool {
+		if f.check == Unreachable {
 			return named[f.node] || len(nodes) == 0
 		}
-		if !slices.Contains(aboutOthers, f.Name) || f.Name == "managers" && f.Status == levelError {
+		if !slices.Contains(aboutOthers, f.Name) || f.Name == "managers" && f.Status == LevelError {
 			return false
 		}
-		port := portIn(neededPort, f.Hint)
-		others := slices.DeleteFunc(namedIn(f.Message), func(name string) bool { return name == f.node })
+		port := f.why.Arg(cause.Port)
+		others := slices.DeleteFunc(f.named(), func(name string) bool { return name == f.node })
 		unexplained := func(name string) bool { return status[name] != spec.NodeDown && !blocked[[2]string{name, port}] }
 		return blocked[[2]string{f.node, port}] || len(others) > 0 && !slices.ContainsFunc(others, unexplained)
 	})
 }
 
-var silentTunnels = regexp.MustCompile(`^no answer by WireGuard from (.+?), so `)
-
 // withoutMirrored drops a node's finding about WireGuard to one other node, if that node has the same
 // finding about it. What remains is the finding of the node with the most broken tunnels.
-func withoutMirrored(found []finding) []finding {
+func withoutMirrored(found []Finding) []Finding {
 	silent := map[string][]string{}
 	for _, f := range found {
-		if m := silentTunnels.FindStringSubmatch(f.Message); m != nil {
-			silent[f.node] = strings.Split(m[1], ", ")
+		if f.why.Code == cause.TunnelsSilent {
+			silent[f.node] = cause.NodesOf(f.why)
 		}
 	}
-	return slices.DeleteFunc(found, func(f finding) bool {
-		if len(silent[f.node]) != 1 || !silentTunnels.MatchString(f.Message) {
+	return slices.DeleteFunc(found, func(f Finding) bool {
+		if len(silent[f.node]) != 1 || f.why.Code != cause.TunnelsSilent {
 			return false
 		}
 		other := silent[f.node][0]
@@ -199,22 +219,12 @@ func withoutMirrored(found []finding) []finding {
 	})
 }
 
-// nodeAndAddr is how doctor names other nodes.
-var nodeAndAddr = regexp.MustCompile(`(\S+) \([0-9a-f.:]+\)`)
-
-func namedIn(message string) (names []string) {
-	for _, m := range nodeAndAddr.FindAllStringSubmatch(message, -1) {
-		names = append(names, m[1])
-	}
-	return names
-}
-
 // doctorProblems joins the findings that several nodes have.
-func doctorProblems(found []finding) []problem {
-	alike := map[[4]string][]finding{}
+func doctorProblems(found []Finding) []Problem {
+	alike := map[[4]string][]Finding{}
 	firewalls := map[[2]string]bool{} // node and port
 	for _, f := range found {
-		if at := [2]string{f.node, portIn(blockedPort, f.Message)}; f.Name == "firewall" && at[1] != "" {
+		if at := [2]string{f.node, f.blockedPort()}; at[1] != "" {
 			if firewalls[at] {
 				continue // doctor has a finding for each sender
 			}
@@ -226,11 +236,11 @@ func doctorProblems(found []finding) []problem {
 		}
 		alike[k] = append(alike[k], f)
 	}
-	var out []problem
+	var out []Problem
 	for _, group := range alike {
 		// The node that has the fault names the most others.
-		f := slices.MaxFunc(group, func(a, b finding) int { return len(a.Message) - len(b.Message) })
-		p := problem{Level: f.Status, Hint: clip(f.Hint, maxHint), rank: rankDoctor}
+		f := slices.MaxFunc(group, func(a, b Finding) int { return len(a.Message) - len(b.Message) })
+		p := Problem{Level: f.Status, Hint: prose.Clip(f.Hint, prose.MaxHint), rank: rankDoctor}
 		var on []string
 		for _, g := range group {
 			on = append(on, g.node)
@@ -238,61 +248,29 @@ func doctorProblems(found []finding) []problem {
 		on = slices.Compact(on)
 		switch {
 		case f.node == "" || slices.Contains(aboutOthers, f.Name):
-			p.Title, p.Text = headline(strings.ReplaceAll(f.Message, "this node", f.node))
-			p.Title, p.Nodes = capital(p.Title), namedIn(f.Message)
+			p.Title, p.Text = prose.Headline(strings.ReplaceAll(f.Message, "this node", f.node))
+			p.Title, p.Nodes = prose.Capital(p.Title), f.named()
 			if f.node != "" {
 				p.Text = strings.TrimSpace(p.Text + " Seen from " + spec.Few(on) + ".")
 			}
 		default:
-			p.Title, p.Text = headline(f.Message)
+			p.Title, p.Text = prose.Headline(f.Message)
 			where := strings.Join(on, ", ")
 			if len(on) > 2 {
 				where, p.Text = fmt.Sprint(len(on), " nodes"), strings.TrimSpace(p.Text+" On "+spec.Few(on)+".")
 			}
 			p.Title, p.Nodes = where+": "+p.Title, on
-			if port := portIn(blockedPort, f.Message); f.Name == "firewall" && port != "" {
-				p.Title, p.Text = "A firewall on "+where+" blocks port "+port, sentence(f.Message)
+			if port := f.blockedPort(); port != "" {
+				p.Title, p.Text = "A firewall on "+where+" blocks port "+port, prose.Sentence(f.Message)
 			}
 		}
 		if f.Name == "managers" {
 			p.rank = rankManagers
 		}
-		if p.Title == "No quorum" {
+		if f.why.Code == cause.NoQuorum {
 			p.Title = "Too many managers are down: no quorum"
 		}
 		out = append(out, p)
 	}
 	return out
-}
-
-// headline divides a finding into what is wrong, and what follows.
-func headline(message string) (title, text string) {
-	title = short(message)
-	if before, after, ok := strings.Cut(title, ", so "); ok {
-		return before, sentence(after)
-	}
-	const shortest = 20 // "task web.1: " alone says nothing
-	for _, sep := range []string{"; ", ": "} {
-		if before, after, ok := strings.Cut(title, sep); ok && len(before) > shortest {
-			return before, sentence(after)
-		}
-	}
-	return title, ""
-}
-
-// plainWord starts a text that doesn't start with a name like node1 or web.2.
-var plainWord = regexp.MustCompile(`^[a-z]+[ :,]`)
-
-func capital(text string) string {
-	if plainWord.MatchString(text) {
-		return strings.ToUpper(text[:1]) + text[1:]
-	}
-	return text
-}
-
-func sentence(text string) string {
-	if text = strings.TrimSuffix(short(text), "."); text == "" {
-		return ""
-	}
-	return capital(text) + "."
 }

@@ -1,15 +1,17 @@
-package ui
+package problems
 
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -32,25 +34,25 @@ type diagnosis struct {
 	now   time.Time
 }
 
-// serviceProblem returns the most telling of a service's problems; nil: it has none.
-func serviceProblem(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Names, now time.Time) *problem {
+// OfService returns the most telling of a service's problems; nil: it has none.
+func OfService(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Names, now time.Time) *Problem {
 	d := diagnosis{s, s.GetSpec().GetName(), slices.Clone(tasks), nodes, now}
 	slices.SortFunc(d.tasks, func(a, b *shoalv1.Task) int {
 		return cmp.Or(cmp.Compare(b.CreatedMs, a.CreatedMs), cmp.Compare(a.Id, b.Id))
 	})
-	for _, find := range []func() *problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.misbound, d.notReady, d.nodeFault, d.rolledBack} {
+	for _, find := range []func() *Problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.misbound, d.notReady, d.nodeFault, d.rolledBack} {
 		p := find()
 		if p == nil {
 			continue
 		}
-		p.Level, p.Service, p.rank = cmp.Or(p.Level, levelWarn), s.Id, rankService
+		p.Level, p.Service, p.rank = cmp.Or(p.Level, LevelWarn), s.Id, rankService
 		if strings.Contains(p.Hint, d.seeLogs()) {
 			p.HintAtLogs = strings.Replace(p.Hint, d.seeLogs(), "find the cause in the logs below", 1)
 		}
 		if client.Short(s) {
 			p.Text = fmt.Sprintf("%d of %d running. %s", s.Running, client.Desired(s), p.Text)
 			if s.Running == 0 {
-				p.Level = levelError
+				p.Level = LevelError
 			}
 		}
 		return p
@@ -70,13 +72,13 @@ func (d diagnosis) newest(match func(*shoalv1.Task) bool) *shoalv1.Task {
 
 // about says where a task is, and what it reports.
 func (d diagnosis) about(t *shoalv1.Task) string {
-	return short(d.where(t) + ": " + cmp.Or(client.Reason(t), t.GetStatus().GetState()))
+	return prose.Short(d.where(t) + ": " + cmp.Or(client.Reason(t), t.GetStatus().GetState()))
 }
 
 // where names a task and its node.
 func (d diagnosis) where(t *shoalv1.Task) string {
-	where := replicaName(t, d.nodes)
-	if where == shortName(t) {
+	where := ReplicaName(t, d.nodes)
+	if where == ShortName(t) {
 		where += " on " + cmp.Or(d.nodes.Of(t.Node), "no node")
 	}
 	return where
@@ -84,18 +86,8 @@ func (d diagnosis) where(t *shoalv1.Task) string {
 
 func (d diagnosis) seeLogs() string { return "see its output with 'shoal svc logs " + d.name + "'" }
 
-func inState(t *shoalv1.Task, state spec.TaskState) bool {
-	return t.GetStatus().GetState() == state.String()
-}
-
-func crashed(t *shoalv1.Task) bool {
-	return inState(t, spec.TaskFailed) || inState(t, spec.TaskRejected)
-}
-
-func wanted(t *shoalv1.Task) bool { return t.Desired == spec.DesiredRunning && !client.Ended(t) }
-
-func (d diagnosis) pausedUpdate() *problem {
-	p := &problem{Level: levelError}
+func (d diagnosis) pausedUpdate() *Problem {
+	p := &Problem{Level: LevelError}
 	switch d.GetUpdateStatus().GetState() {
 	case spec.UpdatePaused:
 		p.Title, p.Hint = "The update of "+d.name+" failed", "go back with 'shoal svc rollback "+d.name+"'"
@@ -104,73 +96,70 @@ func (d diagnosis) pausedUpdate() *problem {
 	default:
 		return nil
 	}
-	p.Text = sentence(d.UpdateStatus.Message)
+	p.Text = prose.Sentence(d.UpdateStatus.Message)
 	if t := d.newest(crashed); t != nil && t.Revision == d.Revision {
-		p.Text = fmt.Sprintf("It is paused, with %s left to replace. %s", many(int(d.Stale), "replica", "replicas"), d.about(t))
-		p.ended = t
+		p.Text = fmt.Sprintf("It is paused, with %s left to replace. %s", prose.Many(int(d.Stale), "replica", "replicas"), d.about(t))
+		p.Ended = t
 	}
 	return p
 }
 
-func (d diagnosis) unplaced() *problem {
+func (d diagnosis) unplaced() *Problem {
 	t := d.newest(func(t *shoalv1.Task) bool {
 		_, _, unplaced := client.Unplaced(t)
 		pausing := t.NotBeforeMs > t.GetStatus().GetAtMs() // before a restart
-		return wanted(t) && (unplaced || inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
-			(noNode.MatchString(t.Status.Message) || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart))
+		return Wanted(t) && (unplaced || inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
+			(causeof.Task(t).Code == cause.NoNode || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart))
 	})
 	if t == nil {
 		return nil
 	}
-	cause, choices, ok := client.Unplaced(t)
+	why, choices, ok := client.Unplaced(t)
 	if !ok {
 		choices = "see what the service needs with 'shoal svc inspect --pretty " + d.name + "'"
 	}
-	return &problem{Title: "Service " + d.name + " has no node to run on", Text: sentence(cause), Hint: choices}
+	return &Problem{Title: "Service " + d.name + " has no node to run on", Text: prose.Sentence(why), Hint: choices}
 }
-
-// noNode matches the scheduler's reasons for a replica to wait, also those of older managers.
-var noNode = regexp.MustCompile(`^(no|\d+) node`)
 
 // failing reports replicas that ended and haven't recovered. A crash loop stays a problem during
 // the moments in which its replica runs.
-func (d diagnosis) failing() *problem {
+func (d diagnosis) failing() *Problem {
 	job := spec.ServiceSpec{Mode: d.GetSpec().GetMode()}.Job()
 	ended := func(t *shoalv1.Task) bool {
 		return t.Revision == d.Revision && (crashed(t) || !job && inState(t, spec.TaskComplete) && t.Desired == spec.DesiredRunning)
 	}
-	failures, alive, recovered := map[place]int{}, map[place]bool{}, map[place]bool{}
+	failures, alive, recovered := map[Place]int{}, map[Place]bool{}, map[Place]bool{}
 	for _, t := range d.tasks {
-		at := placeOf(t)
+		at := PlaceOf(t)
 		if ended(t) && d.age(t.Status.AtMs) < loopTime {
 			failures[at]++
 		}
-		alive[at] = alive[at] || wanted(t)
+		alive[at] = alive[at] || Wanted(t)
 		recovered[at] = recovered[at] || inState(t, spec.TaskRunning) && t.Revision == d.Revision || job && inState(t, spec.TaskComplete)
 	}
 	lacking := client.Short(d.Service) || job && d.Completed < d.ToComplete
 	t := d.newest(func(t *shoalv1.Task) bool {
-		at := placeOf(t)
+		at := PlaceOf(t)
 		return ended(t) && (alive[at] && failures[at] >= loopFailures || lacking && !recovered[at] && (!alive[at] || failures[at] > 0 || t.Attempt > 0))
 	})
 	if t == nil {
 		return nil
 	}
-	p := &problem{Title: "Service " + d.name, Text: d.about(t), Hint: d.seeLogs(), ended: t}
-	again := failures[placeOf(t)] > 1 || t.Attempt > 0
+	p := &Problem{Title: "Service " + d.name, Text: d.about(t), Hint: d.seeLogs(), Ended: t}
+	again := failures[PlaceOf(t)] > 1 || t.Attempt > 0
 	if again {
-		p.Level = levelError
+		p.Level = LevelError
 	}
-	switch {
-	case strings.Contains(t.Status.Message, spec.Unhealthy):
+	switch why := causeof.Task(t).Code; {
+	case why == cause.Unhealthy:
 		p.Title += " fails its health check"
-	case t.GetSpec().GetContainer().GetImage() != "" && strings.Contains(t.Status.Message, "image "):
+	case t.GetSpec().GetContainer().GetImage() != "" && why == cause.NoImage:
 		p.Title += " can't get its image"
 		p.Hint = "check the registry, or set another image with 'shoal svc update --image IMAGE " + d.name + "'"
-	case inState(t, spec.TaskRejected) || strings.HasPrefix(t.Status.Message, "exec "):
+	case inState(t, spec.TaskRejected) || why == cause.CantStart:
 		p.Title += " can't start"
 		p.Hint = "check its program and settings with 'shoal svc inspect --pretty " + d.name + "'"
-	case strings.Contains(t.Status.Message, "out of memory"):
+	case why == cause.OutOfMemory:
 		p.Title += " runs out of memory"
 		p.Hint = "give it more with 'shoal svc update --limit-memory SIZE " + d.name + "'"
 	case job:
@@ -186,28 +175,28 @@ func (d diagnosis) failing() *problem {
 }
 
 // lost reports a replica that ended with its node, and that its restart policy doesn't replace.
-func (d diagnosis) lost() *problem {
+func (d diagnosis) lost() *Problem {
 	for _, p := range client.ServiceProblems([]*shoalv1.Service{d.Service}, d.tasks) {
-		replaced := func(t *shoalv1.Task) bool { return wanted(t) && placeOf(t) == placeOf(p.Task) }
+		replaced := func(t *shoalv1.Task) bool { return Wanted(t) && PlaceOf(t) == PlaceOf(p.Task) }
 		if inState(p.Task, spec.TaskLost) && d.newest(replaced) == nil {
-			return &problem{Title: "Service " + d.name + " has lost a replica", Text: d.about(p.Task), Hint: p.Hint}
+			return &Problem{Title: "Service " + d.name + " has lost a replica", Text: d.about(p.Task), Hint: p.Hint}
 		}
 	}
 	return nil
 }
 
 // notReady reports replicas that exist, but take no connections.
-func (d diagnosis) notReady() *problem {
+func (d diagnosis) notReady() *Problem {
 	for _, t := range d.tasks {
 		st := t.GetStatus()
 		what, hint := "", d.seeLogs()
 		switch {
-		case !wanted(t):
+		case !Wanted(t):
 		case st.GetHealth() == spec.HealthUnhealthy:
 			what = "fails its health check"
 		case st.GetPaused():
 			what, hint = "has a paused replica", "replace it with 'shoal svc update --force "+d.name+"'"
-		case deaf(t):
+		case Deaf(t):
 			what = "has stopped listening"
 		case inState(t, spec.TaskRunning) || d.age(max(t.CreatedMs, t.NotBeforeMs)) < usualStart:
 		case st.GetHealth() != "":
@@ -216,18 +205,13 @@ func (d diagnosis) notReady() *problem {
 			what = "is slow to start"
 		}
 		if what != "" {
-			return &problem{Title: "Service " + d.name + " " + what, Text: d.about(t), Hint: hint}
+			return &Problem{Title: "Service " + d.name + " " + what, Text: d.about(t), Hint: hint}
 		}
 	}
 	return nil
 }
 
-// deaf reports whether a task runs, but has closed the ports that it listened on.
-func deaf(t *shoalv1.Task) bool {
-	return inState(t, spec.TaskRunning) && strings.HasPrefix(t.Status.Message, spec.NotListening)
-}
-
-func (d diagnosis) nodeFault() *problem {
+func (d diagnosis) nodeFault() *Problem {
 	if len(d.Faults) == 0 {
 		return nil
 	}
@@ -235,19 +219,19 @@ func (d diagnosis) nodeFault() *problem {
 	for _, f := range d.Faults {
 		on = append(on, f.Node)
 	}
-	return &problem{Title: "Service " + d.name + " isn't fully set up on " + spec.Few(slices.Compact(on)), Text: sentence(d.Faults[0].Message),
+	return &Problem{Title: "Service " + d.name + " isn't fully set up on " + spec.Few(slices.Compact(on)), Text: prose.Sentence(d.Faults[0].Message),
 		Hint: "see 'shoal svc inspect --pretty " + d.name + "'"}
 }
 
 // rolledBack reports a rollback that began when a new replica failed.
-func (d diagnosis) rolledBack() *problem {
+func (d diagnosis) rolledBack() *Problem {
 	u := d.GetUpdateStatus()
 	if !strings.HasPrefix(u.GetState(), "rollback") || d.age(u.StartedAtMs) > rolledBackTime || d.PreviousSpec != nil {
 		return nil // a rollback by hand keeps the spec that it replaced
 	}
-	p := &problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs()}
+	p := &Problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs()}
 	if t := d.newest(crashed); t != nil {
-		p.Text, p.ended = d.about(t), t
+		p.Text, p.Ended = d.about(t), t
 	}
 	return p
 }

@@ -1,0 +1,91 @@
+package cause
+
+// Codes and the names of arguments are stored, and sent to other versions: never change one. docs/api.md lists them.
+
+// Other is the code of a cause that nothing decides by.
+const Other = "other"
+
+// Codes of tasks. [Text] makes their messages.
+const (
+	Exited        = "exited"          // ExitCode
+	OutOfMemory   = "out-of-memory"   // Detail
+	CantStart     = "cant-start"      // Detail
+	NoImage       = "no-image"        // Detail
+	NotHealthyYet = "not-healthy-yet" // ExitCode and Output of the check, or Detail
+	Unhealthy     = "unhealthy"       // the same
+	NotListening  = "not-listening"   // the program has closed its ports
+	Idle          = "idle"            // it has never listened
+	NeverStarted  = "never-started"
+	NodeDown      = "node-down"      // Node
+	NoNode        = "no-node"        // Detail, Choices
+	WaitsForData  = "waits-for-data" // Detail, Choices
+	WaitsForMove  = "waits-for-move" // Volume, Node
+	WaitsForOld   = "waits-for-old"  // the replica that it replaces has not ended
+)
+
+// Codes of doctor's findings.
+const (
+	NoQuorum        = "no-quorum"        // Nodes that are down
+	ManagersDown    = "managers-down"    // Nodes
+	ManagersBlocked = "managers-blocked" // Nodes, Port
+	GossipBlocked   = "gossip-blocked"   // Nodes, Port
+	AgentsStopped   = "agents-stopped"   // Nodes
+	NodesSilent     = "nodes-silent"     // Nodes, Port
+	PathBlocked     = "path-blocked"     // Nodes, Port, Encrypted
+	TunnelsSilent   = "tunnels-silent"   // Nodes that don't answer by WireGuard
+	ShortPaths      = "short-paths"      // Node, Nodes, Size, MTU
+	PortBlocked     = "port-blocked"     // Port
+)
+
+// Codes of traces.
+const (
+	HostFirewall  = "host-firewall"
+	NoWayBack     = "no-way-back" // the host can't route the answers
+	Policy        = "policy"
+	NoEgress      = "no-egress"
+	OwnNetwork    = "own-network" // a task has broken the namespace that it owns
+	NoReplica     = "no-replica"
+	UnusedReplica = "unused-replica" // the proxy sends it no requests
+)
+
+// Kinds of a trace's steps.
+const (
+	StepMark   = "mark"   // a rule marks the packet or its connection
+	StepAccept = "accept" // a rule accepts the packet, and changes nothing
+)
+
+// Codes of errors, of nodes' faults, and of a pull's progress.
+const (
+	TryAgain      = "try-again"
+	OlderVersion  = "older-version"
+	InCluster     = "in-cluster"
+	InUse         = "in-use"         // a task has the image or volume
+	PortPublished = "port-published" // Port, Protocol
+	PortReserved  = "port-reserved"  // Port, Protocol: Shoal or its routes need it
+	PortHeld      = "port-held"      // Port, Protocol, Address: another program has it
+	NoScheduler   = "no-scheduler"
+	BadArchive    = "bad-archive"
+	NoFile        = "no-file"
+	NoPermission  = "no-permission"
+	PullRetry     = "pull-retry" // Detail
+)
+
+// Names of arguments.
+const (
+	Address   = "address"
+	Choices   = "choices"   // what the user can do
+	Delay     = "delay"     // before Restart
+	Detail    = "detail"    // a text for people
+	Encrypted = "encrypted" // "true", or missing
+	ExitCode  = "exit_code"
+	MTU       = "mtu"
+	Node      = "node"   // a name
+	Nodes     = "nodes"  // see [List]
+	Note      = "note"   // a second fact about a task
+	Output    = "output" // of a health check. It counts as a log, which viewers may not see
+	Port      = "port"
+	Protocol  = "protocol"
+	Restart   = "restart" // the number of the restart that a task waits for
+	Size      = "size"    // of the longest packet that arrives
+	Volume    = "volume"
+)

@@ -1,0 +1,48 @@
+package wordtest
+
+// allowed has the files that may read messages, with the number of places and the reason.
+var allowed = map[string]struct {
+	places int
+	why    string
+}{
+	// Texts of other programs and libraries, which have no code.
+	"cmd/shoal/internal/cli/execute.go":       {1, "errors of strconv and time, inside of pflag's"},
+	"cmd/shoal/internal/contexts/ssh.go":      {2, "errors of Docker's ssh helper; the greeting of a protocol"},
+	"cmd/shoal/internal/dockerhints/flags.go": {3, "errors of pflag"},
+	"cmd/shoal/internal/output/inspect.go":    {2, "errors of text/template"},
+	"control/raftlog.go":                      {4, "the log of hashicorp/raft"},
+	"peer/http.go":                            {1, "the log of net/http"},
+	"runtime/container/commit.go":             {1, "errors of runc"},
+	"runtime/container/container.go":          {14, "errors of gRPC, containerd and runc"},
+	"runtime/container/images.go":             {2, "errors of containerd"},
+	"runtime/container/pull.go":               {1, "errors of containerd and of registries"},
+	"spec/template.go":                        {2, "errors of text/template"},
+	"stack/internal/reader/bind.go":           {1, "errors of Docker's loader"},
+	"stack/internal/reader/merge.go":          {3, "errors of Docker's loader"},
+	"stack/internal/reader/places.go":         {6, "errors of Docker's loader and schema"},
+	"stack/internal/reader/source.go":         {7, "errors of the YAML parser"},
+	"vip/ipvs/ipvs.go":                        {2, "the output of modprobe"},
+
+	// Constants that look like words, but are stored or exported, and so never change.
+	"agent/internal/checks/firewall.go": {1, "agent.Config.Blocked promises texts with ingress.BeforeAdvice"},
+	"agent/internal/nodeapi/exec.go":    {1, "runtime.Maker promises spec.NeverStarted"},
+	"agent/internal/runner/life.go":     {1, "runtime.Maker promises spec.NeverStarted"},
+	"spec/task.go":                      {1, "logs of all levels mark a created task with NeverStarted"},
+	"control/state/canary.go":           {1, "the verdict is a state"},
+	"overlay/vxlan/host.go":             {1, "the alias that marks a device as Shoal's"},
+	"overlay/vxlan/observe.go":          {5, "the alias that marks a device as Shoal's"},
+
+	// Replacements of a text that the same function has made, whatever its words are.
+	"cmd/shoal/internal/contexts/link.go": {1, "a typed error inside of another"},
+	"internal/access/hide.go":             {1, "the text of a cause inside of its message"},
+	"internal/problems/service.go":        {2, "the advice to read the logs"},
+
+	// Layout. With other words, a line is only longer or less smooth.
+	"client/converge.go":         {2, "doesn't repeat the update's state"},
+	"docker/log.go":              {1, "doesn't repeat the option"},
+	"stack/check.go":             {1, "doesn't repeat the object's name"},
+	"stack/objects.go":           {1, "doesn't repeat the service's name"},
+	"stack/plan.go":              {1, "doesn't repeat the object's name"},
+	"internal/problems/nodes.go": {1, "names the node that speaks of itself"},
+	"internal/prose/prose.go":    {2, "ends a title with the first clause"},
+}
