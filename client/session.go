@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -92,7 +92,7 @@ func (g again) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 			if ctx.Err() != nil || !localCut(err) || !g.answered.Load() {
 				return resp, err
 			}
-			if !neverSent(err) && !repeatable(req.Spec().Procedure) {
+			if !neverSent(err) && !calls.Of(req.Spec().Procedure).Has(calls.ClientRetries) {
 				return nil, connect.NewError(connect.CodeUnavailable, &CutError{err})
 			}
 			if time.Since(since) > patience || !sleep.For(ctx, reAsk) {
@@ -189,17 +189,6 @@ func settled(req any) (made connect.AnyResponse, code connect.Code) {
 func neverSent(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial" && !errors.Is(err, syscall.EACCES)
-}
-
-// repeatable are calls that only read, or that say the same when made twice.
-func repeatable(procedure string) bool {
-	verb := peer.Verb(procedure)
-	for _, p := range []string{"List", "Show", "Info", "Doctor", "Tasks", "Stats", "Kernel", "Wait", "ImageList", "ImageInspect", "ImageResolve", "VolumeList", "Top", "CheckChanges"} {
-		if strings.HasPrefix(verb, p) {
-			return true
-		}
-	}
-	return false
 }
 
 // IsRetryable reports whether err means that an agent or the leader is unreachable at the

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -135,7 +136,7 @@ func (c checker) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect
 
 // run checks a request, has it carried out, and records it.
 func (c checker) run(ctx context.Context, procedure string, h http.Header, request any, do func(context.Context) error) error {
-	if !access.CallOf(procedure).Audited && access.Of(h).User == "" {
+	if !calls.Of(procedure).Has(calls.Audited) && access.Of(h).User == "" {
 		return do(ctx)
 	}
 	a, audited := &act{actor: c.s.m.actorOf(ctx, h)}, false
@@ -173,12 +174,12 @@ func admit(st *state.State, a *act, procedure string) (spec.User, error) {
 		return u, err
 	}
 	a.entry.User = u.Name
-	return u, access.CallOf(procedure).Admit(u, a.entry.Action)
+	return u, access.Admit(u, calls.Of(procedure), a.entry.Action)
 }
 
 // restricted reports whether a user may make a call only for some stacks.
 func restricted(u spec.User, procedure string) bool {
-	return u.Role == spec.RoleDeploy && access.CallOf(procedure).Role == spec.RoleDeploy
+	return u.Role == spec.RoleDeploy && calls.Of(procedure).Role == spec.RoleDeploy
 }
 
 // asRPCError gives an error of the state its code.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
-	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -30,10 +28,6 @@ const (
 	// awaitShare: a waiting list takes one part in so many of a processor at most.
 	awaitShare = 100
 )
-
-func aboutAttached(path string) bool {
-	return slices.Contains([]string{"ListAttachable", "ListAttached", "ChangeAttached", "OfferAddress"}, peer.Verb(path))
-}
 
 // attaching is what a leader remembers of such calls.
 type attaching struct {

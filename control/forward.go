@@ -22,6 +22,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -156,7 +157,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("request: %w", err)))
 		return
 	}
-	if aboutAttached(r.URL.Path) {
+	if calls.Of(r.URL.Path).Has(calls.Attaches) {
 		select {
 		case f.attaching <- struct{}{}:
 			defer func() { <-f.attaching }()
@@ -165,7 +166,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	r.Header.Del(requestHeader)
-	if creates(r.URL.Path) {
+	if calls.Of(r.URL.Path).Has(calls.Creates) {
 		r.Header.Set(requestHeader, spec.NewID())
 	}
 	start := time.Now()
@@ -215,7 +216,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		sleep.For(r.Context(), f.patience(leaderRetry))
 	}
-	if open != nil && !repeatable(r.URL.Path) {
+	if open != nil && !calls.Of(r.URL.Path).Has(calls.NodeRetries) {
 		_ = connect.NewErrorWriter().Write(w, r, errLeftOpen(open))
 		return
 	}
@@ -477,26 +478,9 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 	return string(b), nil
 }
 
-// repeatable are calls that may be made twice: reads, and reports, which say
-// the same again.
-func repeatable(path string) bool {
-	verb := peer.Verb(path)
-	if slices.Contains([]string{"ShowProxy", "ShowRouteCA", "ProxyCertificates", "ProxyChallenges", "ShowLogin",
-		"CheckPageToken", "AcceptInvitation", "RenewLogin", "RecordAudit", "Authorize", "ReadView"}, verb) {
-		return true
-	}
-	return strings.HasPrefix(verb, "List") || slices.Contains([]string{"OfferAddress", "FindImage", "SyncVolumes", "TaskBlobs", "CheckEndpoints", "CheckChanges", "ShowToken", "ShowCA", "SaveSnapshot", "Report", "Assignments", "Watch"}, verb)
-}
-
-// creates tells which calls make an object with an ID of its own.
-func creates(path string) bool {
-	verb := peer.Verb(path)
-	return verb == "CreateNetwork" || verb == "CreateService" || verb == "CreateTask" || verb == "CreateBlob" || verb == "MoveVolume"
-}
-
 // again tells whether a call whose end is not known may be made again.
 func again(r *http.Request) bool {
-	return repeatable(r.URL.Path) || r.Header.Get(requestHeader) != ""
+	return calls.Of(r.URL.Path).Has(calls.NodeRetries) || r.Header.Get(requestHeader) != ""
 }
 
 // requestID is the ID of what a call is to create: the one that its client chose, to be

@@ -12,14 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/calls"
 )
-
-// tolerant are the calls in which what is not known is overlooked: agents make them,
-// which may be newer than the leader, and mean the same without it. In a user's
-// command it is what was asked for, and to do the rest in silence is worse than
-// nothing: a command line of a newer version may reach an older leader.
-var tolerant = []string{"JoinNode", "Report", "RenewCertificate", "LeaveNode", "AdmitManager", "Assignments", "SyncVolumes"}
 
 // known is an interceptor that refuses users' calls with fields which this build does
 // not know.
@@ -28,7 +22,7 @@ type known struct{ m *Manager }
 // WrapUnary implements connect.Interceptor.
 func (k known) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		if m, ok := req.Any().(proto.Message); ok && !slices.Contains(tolerant, peer.Verb(req.Spec().Procedure)) {
+		if m, ok := req.Any().(proto.Message); ok && !calls.Of(req.Spec().Procedure).Has(calls.Tolerant) {
 			if at := unknownFields(m.ProtoReflect(), ""); len(at) > 0 {
 				return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the leader %s (%s, feature level %d) doesn't support a part of the command (%s): upgrade Shoal on the managers first",
 					k.m.cfg.Node.Name, k.m.cfg.Node.Build, state.Level, strings.Join(at, ", ")))

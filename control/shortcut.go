@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/peer"
 )
 
@@ -25,7 +26,8 @@ func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 	s.f.mu.Lock()
 	leader, worker := s.f.leader, s.f.manager == nil
 	s.f.mu.Unlock()
-	if !worker || leader == "" || r.GetBody == nil || !repeatable(r.URL.Path) || !peer.Allowed(r.URL.Path, peer.Worker) {
+	if !worker || leader == "" || r.GetBody == nil || !calls.Of(r.URL.Path).Has(calls.NodeRetries) ||
+		!peer.Allowed(r.URL.Path, peer.Worker) {
 		return s.via.Do(r)
 	}
 	// connect's GetBody rewinds the one body, which the first try may still be reading.

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/spec"
 )
 
 func eachMethod(fn func(path string, m protoreflect.MethodDescriptor)) {
@@ -19,7 +21,7 @@ func eachMethod(fn func(path string, m protoreflect.MethodDescriptor)) {
 	for i := range services.Len() {
 		for j := range services.Get(i).Methods().Len() {
 			m := services.Get(i).Methods().Get(j)
-			fn(string(services.Get(i).Name())+"/"+string(m.Name()), m)
+			fn("/"+string(services.Get(i).FullName())+"/"+string(m.Name()), m)
 		}
 	}
 }
@@ -36,19 +38,6 @@ func reach(m protoreflect.MessageDescriptor, into map[protoreflect.FullName]prot
 		if into[f.FullName()] = f; inner != nil && !known {
 			reach(inner, into)
 		}
-	}
-}
-
-func TestEveryCall(t *testing.T) {
-	n := 0
-	eachMethod(func(path string, _ protoreflect.MethodDescriptor) {
-		if _, ok := calls[path]; !ok {
-			t.Errorf("nobody has said which role %s needs: add it to calls.go", path)
-		}
-		n++
-	})
-	if n != len(calls) {
-		t.Errorf("calls.go has %d calls, and the API %d", len(calls), n)
 	}
 }
 
@@ -71,7 +60,7 @@ func TestReviewedFields(t *testing.T) {
 	const file = "testdata/reviewed.txt"
 	all := map[protoreflect.FullName]protoreflect.FieldDescriptor{}
 	eachMethod(func(path string, m protoreflect.MethodDescriptor) {
-		if role := calls[path].Role; role == view || role == deploy {
+		if role := calls.Of(path).Role; role == spec.RoleView || role == spec.RoleDeploy {
 			reach(m.Input(), all)
 			reach(m.Output(), all)
 		}

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -31,12 +32,12 @@ func DeriveID(words ...any) string {
 // Entry returns the audit entry of a request, without its result. Its object is as the request names it. audited is
 // false if the entry is needed only when the request is refused or changes the state.
 func Entry(a Actor, procedure string, request any) (e spec.AuditEntry, audited bool) {
-	call := CallOf(procedure)
+	call := calls.Of(procedure)
 	e = spec.AuditEntry{
 		ID: spec.NewID(), At: time.Now().UnixMilli(), User: a.Name, Source: a.Source, Via: a.Via,
 		Action: call.Action, Object: objectOf(request),
 	}
-	audited = call.Audited
+	audited = call.Has(calls.Audited)
 	switch r := request.(type) {
 	case *shoalv1.CreateBlobRequest:
 		e.Action = r.GetBlob().GetKind() + " " + e.Action

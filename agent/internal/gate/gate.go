@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -79,7 +80,7 @@ func (g *Gate) Local(next http.Handler) http.Handler {
 			g.asUser(w, r, a, next)
 			return
 		}
-		if access.CallOf(r.URL.Path).Audited {
+		if calls.Of(r.URL.Path).Has(calls.Audited) {
 			own := access.Attributed(r.Context())
 			a.Name, a.Via, a.Source = cmp.Or(a.Name, own.Name), cmp.Or(a.Via, own.Via), cmp.Or(a.Source, g.cfg.Self().Name)
 			a.Set(r.Header)
@@ -95,8 +96,8 @@ func (g *Gate) asUser(w http.ResponseWriter, r *http.Request, a access.Actor, ne
 	u, err := g.login(r.Context(), a)
 	path := r.URL.Path
 	if err == nil && !strings.HasPrefix(path, "/shoal.v1.Control/") && !strings.HasPrefix(path, "/shoal.v1.Node/") {
-		if err = access.CallOf(path).Admit(u, ""); err != nil {
-			g.refuse(a, access.CallOf(path).Action, "", err)
+		if err = access.Admit(u, calls.Of(path), ""); err != nil {
+			g.refuse(a, calls.Of(path).Action, "", err)
 		}
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -32,7 +33,7 @@ type checker struct {
 // concerns reports whether a call needs a check or an entry. The service Local has no call that users make and that
 // the leader has to see.
 func concerns(procedure string, h http.Header) bool {
-	return access.CallOf(procedure).Audited || access.Of(h).User != "" && strings.HasPrefix(procedure, "/shoal.v1.Node/")
+	return calls.Of(procedure).Has(calls.Audited) || access.Of(h).User != "" && strings.HasPrefix(procedure, "/shoal.v1.Node/")
 }
 
 // WrapUnary implements connect.Interceptor.
@@ -109,7 +110,7 @@ func (c checker) begin(
 	}
 	verdict := resp.Msg
 	out.entry.ID = verdict.Entry
-	if verdict.Role != spec.RoleAdmin && access.CallOf(procedure).Role == spec.RoleView {
+	if verdict.Role != spec.RoleAdmin && calls.Of(procedure).Role == spec.RoleView {
 		own := access.Own(spec.User{}, func(id string) bool { return slices.Contains(verdict.Services, id) })
 		out.hide = func(m proto.Message) { access.Hide(m, access.Viewable, own) }
 	}

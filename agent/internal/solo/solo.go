@@ -17,20 +17,12 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// calls are those of service Control that the hidden cluster serves: the agent's own, and those for containers and
-// networks.
-var calls = []string{
-	"Assignments", "Report", "RenewCertificate", "CheckEndpoints", "FindImage", "SyncVolumes", "TaskBlobs",
-	"CreateTask", "ListTasks", "StopTask", "StartTask", "RenameTask", "UpdateTask", "ListServices", "Watch",
-	"CreateNetwork", "ListNetworks", "RemoveNetwork", "ConnectNetwork", "DisconnectNetwork",
-}
-
 // Serves reports whether a node on its own serves the call of service Control at a path.
-func Serves(path string) bool { return slices.Contains(calls, peer.Verb(path)) }
+func Serves(path string) bool { return calls.Of(path).Has(calls.Solo) }
 
 // Place gives a node on its own the addresses for this start of its agent. It takes free ports, because a Docker
 // swarm on the same machine has the usual ones.

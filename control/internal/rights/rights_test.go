@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -221,5 +223,28 @@ func TestCalls(t *testing.T) {
 	hijack := &shoalv1.CreateNetworkRequest{Name: "shop_new", Id: "backendstore"}
 	if err := scope(t).Check(hijack); err != nil || hijack.Id == "backendstore" || spec.StackOf(hijack.Labels) != "shop" {
 		t.Errorf("got %v, %v", hijack, err)
+	}
+}
+
+// TestEveryCallOfDeployIsChecked wants a check for exactly the calls that are declared for the role deploy.
+func TestEveryCallOfDeployIsChecked(t *testing.T) {
+	s := scope(t)
+	// Without these fields, the requests are for admins.
+	fields := map[protoreflect.Name]string{"CreateBlob": `blob {kind: "secret"}`, "RecordEvent": `event {type: "container"}`,
+		"CreateService": "spec {" + harmless + "}"}
+	for service, check := range map[protoreflect.Name]func(any) error{"Control": s.Check, "Node": s.CheckOnNode} {
+		methods := shoalv1.File_shoal_v1_shoal_proto.Services().ByName(service).Methods()
+		for i := range methods.Len() {
+			m := methods.Get(i)
+			request, err := access.NewRequest(m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			path := fmt.Sprintf("/shoal.v1.%s/%s", service, m.Name())
+			checked := fmt.Sprint(check(merged(t, request, fields[m.Name()]))) != s.unclassified().Error()
+			if role := calls.Of(path).Role; checked != (role == spec.RoleDeploy) {
+				t.Errorf("%s is declared for the role %q, and has a case in Check or CheckOnNode: %t", path, role, checked)
+			}
+		}
 	}
 }

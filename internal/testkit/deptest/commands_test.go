@@ -20,7 +20,7 @@ var portable = []string{
 	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
 	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
-	"./internal/routing",
+	"./internal/routing", "./internal/calls",
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only
