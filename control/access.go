@@ -96,49 +96,18 @@ func (m *Manager) Login(a access.Actor) (u spec.User, err error) {
 	return u, err
 }
 
-// checker is the interceptor of the service Control.
+// checker checks the calls of the service Control.
 type checker struct{ s *service }
 
-// WrapUnary implements connect.Interceptor.
-func (c checker) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
-	return func(ctx context.Context, req connect.AnyRequest) (resp connect.AnyResponse, err error) {
-		err = c.run(ctx, req.Spec().Procedure, req.Header(), req.Any(), func(ctx context.Context) error {
-			if resp, err = next(ctx, req); err == nil {
-				c.hide(userOf(ctx), resp.Any().(proto.Message))
-			}
-			return err
-		})
-		return resp, err
-	}
-}
-
-// WrapStreamingClient implements connect.Interceptor.
-func (checker) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
-	return next
-}
-
-// WrapStreamingHandler implements connect.Interceptor. No stream changes anything.
-func (c checker) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
-	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
-		if access.Of(conn.RequestHeader()).User == "" {
-			return next(ctx, conn)
-		}
-		stream, err := access.ReadFirst(conn)
-		if err != nil {
-			return err
-		}
-		return c.run(ctx, conn.Spec().Procedure, conn.RequestHeader(), stream.First, func(ctx context.Context) error {
-			stream.Sending = func(m proto.Message) { c.hide(userOf(ctx), m) }
-			return next(ctx, stream)
-		})
-	}
+// needsCheck reports whether a call is a user's, or needs an entry in the audit log.
+func needsCheck(procedure string, h http.Header) bool {
+	return calls.Of(procedure).Has(calls.Audited) || access.Of(h).User != ""
 }
 
 // run checks a request, has it carried out, and records it.
-func (c checker) run(ctx context.Context, procedure string, h http.Header, request any, do func(context.Context) error) error {
-	if !calls.Of(procedure).Has(calls.Audited) && access.Of(h).User == "" {
-		return do(ctx)
-	}
+func (c checker) run(
+	ctx context.Context, procedure string, h http.Header, request proto.Message, handle access.Handler,
+) error {
 	a, audited := &act{actor: c.s.m.actorOf(ctx, h)}, false
 	a.entry, audited = access.Entry(a.actor, procedure, request)
 	if err := c.s.m.verify(); err != nil {
@@ -152,7 +121,7 @@ func (c checker) run(ctx context.Context, procedure string, h http.Header, reque
 		}
 	})
 	if err == nil {
-		err = do(context.WithValue(ctx, actKey{}, a))
+		err = handle(context.WithValue(ctx, actKey{}, a), func(m proto.Message) { c.hide(a.user, m) })
 	}
 	a.entry.Result, a.entry.Reason = access.Outcome(err)
 	// Without a leader the call is made again.

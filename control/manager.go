@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -589,6 +590,6 @@ func rpcError(err error) error {
 func (m *Manager) Handler() http.Handler {
 	s := &service{m}
 	_, h := shoalv1connect.NewControlHandler(s, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
-		connect.WithInterceptors(checker{s}, peer.Owner{}, known{m}))
+		connect.WithInterceptors(access.Interceptor{Concerns: needsCheck, Check: checker{s}.run}, peer.Owner{}, known{m}))
 	return h
 }

@@ -18,18 +18,18 @@ func NewRequest(method protoreflect.MethodDescriptor) (proto.Message, error) {
 	return t.New().Interface(), nil
 }
 
-// Stream is a call whose first message was read before its handler starts.
-type Stream struct {
+// stream is a call whose first message was read before its handler starts.
+type stream struct {
 	connect.StreamingHandlerConn
-	First proto.Message
-	// Sending sees each message before it is sent, and may change it. It may be nil.
-	Sending func(proto.Message)
+	first proto.Message
+	// sending sees each message before it is sent, and may change it.
+	sending func(proto.Message)
 
 	replayed bool
 }
 
-// ReadFirst reads the first message of a call.
-func ReadFirst(conn connect.StreamingHandlerConn) (*Stream, error) {
+// readFirst reads the first message of a call.
+func readFirst(conn connect.StreamingHandlerConn) (*stream, error) {
 	method, ok := conn.Spec().Schema.(protoreflect.MethodDescriptor)
 	if !ok {
 		return nil, connect.NewError(connect.CodeInternal, errors.New("the call has no schema"))
@@ -38,24 +38,24 @@ func ReadFirst(conn connect.StreamingHandlerConn) (*Stream, error) {
 	if err == nil {
 		err = conn.Receive(first)
 	}
-	return &Stream{StreamingHandlerConn: conn, First: first}, err
+	return &stream{StreamingHandlerConn: conn, first: first}, err
 }
 
 // Receive implements connect.StreamingHandlerConn.
-func (s *Stream) Receive(msg any) error {
+func (s *stream) Receive(msg any) error {
 	if m, ok := msg.(proto.Message); ok && !s.replayed {
 		s.replayed = true
-		proto.Merge(m, s.First)
+		proto.Merge(m, s.first)
 		return nil
 	}
 	return s.StreamingHandlerConn.Receive(msg)
 }
 
 // Send implements connect.StreamingHandlerConn.
-func (s *Stream) Send(msg any) error {
-	if m, ok := msg.(proto.Message); ok && s.Sending != nil && m.ProtoReflect().IsValid() {
+func (s *stream) Send(msg any) error {
+	if m, ok := msg.(proto.Message); ok && m.ProtoReflect().IsValid() {
 		m = proto.Clone(m) // other streams send the same events
-		s.Sending(m)
+		s.sending(m)
 		msg = m
 	}
 	return s.StreamingHandlerConn.Send(msg)

@@ -22,7 +22,7 @@ import (
 
 // Interceptor checks and records the calls that this node carries out. find returns a task of the node, and may be nil.
 func (g *Gate) Interceptor(find func(id string) (spec.Task, spec.TaskStatus, bool)) connect.Interceptor {
-	return checker{g, find}
+	return access.Interceptor{Concerns: concerns, Check: checker{g, find}.run}
 }
 
 type checker struct {
@@ -33,52 +33,21 @@ type checker struct {
 // concerns reports whether a call needs a check or an entry. The service Local has no call that users make and that
 // the leader has to see.
 func concerns(procedure string, h http.Header) bool {
-	return calls.Of(procedure).Has(calls.Audited) || access.Of(h).User != "" && strings.HasPrefix(procedure, "/shoal.v1.Node/")
+	return calls.Of(procedure).Has(calls.Audited) ||
+		access.Of(h).User != "" && strings.HasPrefix(procedure, "/shoal.v1.Node/")
 }
 
-// WrapUnary implements connect.Interceptor.
-func (c checker) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
-	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		if !concerns(req.Spec().Procedure, req.Header()) {
-			return next(ctx, req)
-		}
-		ctx, call, err := c.begin(ctx, req.Spec().Procedure, req.Header(), req.Any().(proto.Message))
-		if err != nil {
-			return nil, err
-		}
-		resp, err := next(ctx, req)
-		if err == nil {
-			call.sending(resp.Any().(proto.Message))
-		}
-		call.end(err)
-		return resp, err
-	}
-}
-
-// WrapStreamingClient implements connect.Interceptor.
-func (checker) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
-	return next
-}
-
-// WrapStreamingHandler implements connect.Interceptor.
-func (c checker) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
-	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
-		if !concerns(conn.Spec().Procedure, conn.RequestHeader()) {
-			return next(ctx, conn)
-		}
-		stream, err := access.ReadFirst(conn)
-		if err != nil {
-			return err
-		}
-		ctx, call, err := c.begin(ctx, conn.Spec().Procedure, conn.RequestHeader(), stream.First)
-		if err != nil {
-			return err
-		}
-		stream.Sending = call.sending
-		err = next(ctx, stream)
-		call.end(err)
+// run checks a request, has it carried out, and records it.
+func (c checker) run(
+	ctx context.Context, procedure string, h http.Header, request proto.Message, handle access.Handler,
+) error {
+	ctx, call, err := c.begin(ctx, procedure, h, request)
+	if err != nil {
 		return err
 	}
+	err = handle(ctx, call.sending)
+	call.end(err)
+	return err
 }
 
 // call is one that has begun.
