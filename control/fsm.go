@@ -24,6 +24,7 @@ type fsm struct {
 	events eventlog.Log
 
 	created creations
+	logins  loginNews
 
 	mu      sync.RWMutex
 	st      *state.State
@@ -40,7 +41,7 @@ type fsm struct {
 }
 
 func newFSM(log *slog.Logger) *fsm {
-	return &fsm{log: log, created: newCreations(), st: state.New(),
+	return &fsm{log: log, created: newCreations(), logins: loginNews{changed: make(bell)}, st: state.New(),
 		changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
 }
 
@@ -167,6 +168,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.changed.ring()
 		f.tell(f.st.Effect())
 	}
+	if r.User != nil {
+		f.logins.ring()
+	}
 	return r
 }
 
@@ -203,6 +207,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.st, f.stuck, f.level = st, nil, nil
 	f.noteRoles(true)
 	f.changed.ring()
+	f.logins.ring()
 	f.tell(state.Effect{All: true})
 	return nil
 }

@@ -329,6 +329,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	tick := time.NewTicker(markInterval)
 	defer tick.Stop()
 	defer func() { m.keepMark(marked) }()
+	stopLogins := m.fsm.logins.follow(m.raft)
+	defer stopLogins()
 	for {
 		select {
 		case <-ctx.Done():

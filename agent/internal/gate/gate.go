@@ -4,8 +4,6 @@ package gate
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -21,15 +19,8 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/calls"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
-)
-
-const (
-	watchEvery = 100 * time.Millisecond
-	// aloneFor is how long a manager without a leader keeps the calls of users open. It wouldn't hear of their removal.
-	aloneFor = 20 * time.Second
 )
 
 // Docker makes servers of Docker's API. Both fields may be nil.
@@ -110,47 +101,6 @@ func (g *Gate) asUser(w http.ResponseWriter, r *http.Request, a access.Actor, ne
 	})
 	defer stop()
 	next.ServeHTTP(w, r.WithContext(ctx))
-}
-
-// newKeyWait is how long a follower may take to hear of a key.
-const newKeyWait = time.Second
-
-// login returns the user who has an actor's key.
-func (g *Gate) login(ctx context.Context, a access.Actor) (spec.User, error) {
-	for since := time.Now(); ; {
-		m := g.cfg.Manager()
-		if m == nil {
-			return spec.User{}, connect.NewError(connect.CodeUnavailable, errors.New("this node runs no manager now"))
-		}
-		u, err := m.Login(a)
-		if err == nil || m.IsLeader() || time.Since(since) > newKeyWait || !sleep.For(ctx, watchEvery/4) {
-			return u, err
-		}
-	}
-}
-
-// watch returns a context that ends when a user is removed or gets other rights. It calls cut then, but never after
-// stop has returned.
-func (g *Gate) watch(ctx context.Context, a access.Actor, u spec.User, cut func()) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for heard := time.Now(); sleep.For(ctx, watchEvery); {
-			var now spec.User
-			if m := g.cfg.Manager(); m != nil {
-				now, _ = m.Login(a)
-				if leader, _ := m.Leader(); leader != "" {
-					heard = time.Now()
-				}
-			}
-			if now.Version != u.Version || time.Since(heard) > aloneFor {
-				cut()
-				cancel()
-			}
-		}
-	}()
-	return ctx, func() { cancel(); <-done }
 }
 
 // As returns a client of the agent that makes all calls as an actor.
