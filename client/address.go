@@ -57,14 +57,14 @@ func (c *Client) UpdateAddress(ctx context.Context, ref string, edit func(*shoal
 			req := &shoalv1.UpdateAddressRequest{Ref: ref, Version: a.GetVersion(), Address: a}
 			return c.Control.UpdateAddress(ctx, connect.NewRequest(req))
 		})
-		if connect.CodeOf(err) != connect.CodeAborted || !sleep.For(ctx, addressPoll) {
+		if connect.CodeOf(err) != connect.CodeAborted || !sleep.For(ctx, addressRetry) {
 			return ref, err
 		}
 	}
 }
 
 const (
-	addressPoll = 50 * time.Millisecond
+	addressRetry = 50 * time.Millisecond
 	// addressGrace is how long an address may seem stuck. Nodes need a moment to look at their links.
 	addressGrace = 5 * time.Second
 	// addressTimeout leaves time for a program that announces an address, and for the managers to notice a dead node.
@@ -74,12 +74,16 @@ const (
 // AwaitAddress waits until a floating address is where its settings want it, and returns it. If node has a name, that
 // node must hold it. The error says what keeps the nodes from holding it.
 func (c *Client) AwaitAddress(ctx context.Context, id, node string) (*shoalv1.Address, error) {
+	w := c.Watch(&shoalv1.WatchRequest{Addresses: &shoalv1.ListAddressesRequest{Refs: []string{id}}})
+	defer w.Close()
+	w.bridges = true
 	began := time.Now()
 	for hopeful := began; ; {
-		found, err := c.Addresses(ctx, id)
+		now, err := w.Next(ctx)
 		if err != nil {
 			return nil, err
 		}
+		found := now.Addresses.Addresses
 		problem, stuck := addressProblem(found[0], node)
 		if problem == "" {
 			return found[0], nil
@@ -89,9 +93,6 @@ func (c *Client) AwaitAddress(ctx context.Context, id, node string) (*shoalv1.Ad
 		}
 		if time.Since(hopeful) > addressGrace || time.Since(began) > addressTimeout {
 			return nil, fmt.Errorf("address %s: %s", found[0].GetName(), problem)
-		}
-		if !sleep.For(ctx, addressPoll) {
-			return nil, ctx.Err()
 		}
 	}
 }

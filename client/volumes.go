@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	movePoll = 100 * time.Millisecond
+	moveRetry = 100 * time.Millisecond
 	// moveTimeout bounds the wait for managers, and for a move after its copy. The managers end a copy that hangs.
 	moveTimeout = 5 * time.Minute
 	// drainIdle bounds the wait for a drain that has volumes left, and doesn't move any.
@@ -89,10 +89,12 @@ func MoveLine(m *shoalv1.VolumeMove) string {
 	return strings.Join(m.GetVolumes(), ", ") + ": " + what
 }
 
-// pollVolumes calls look with the managers' answers until it returns true or an error.
-func (c *Client) pollVolumes(ctx context.Context, req *shoalv1.ListVolumesRequest, look func(*shoalv1.ListVolumesResponse) (bool, error)) error {
+// watchMoves calls look with the managers' answers until it returns true or an error.
+func (c *Client) watchMoves(ctx context.Context, req *shoalv1.WatchRequest, look func(*shoalv1.WatchResponse) (bool, error)) error {
+	w := c.Watch(req)
+	defer w.Close()
 	for answered := time.Now(); ; {
-		resp, err := c.Volumes(ctx, req)
+		resp, err := w.Next(ctx)
 		if err == nil {
 			if done, err := look(resp); done || err != nil {
 				return err
@@ -101,7 +103,7 @@ func (c *Client) pollVolumes(ctx context.Context, req *shoalv1.ListVolumesReques
 		} else if ctx.Err() == nil && (!IsRetryable(err) && !isCut(err) || time.Since(answered) > moveTimeout) {
 			return goesOn{fmt.Errorf("the move goes on, but its progress is unknown: %w", err)}
 		}
-		if !sleep.For(ctx, movePoll) {
+		if err != nil && !sleep.For(ctx, moveRetry) {
 			return goesOn{errors.New("the move goes on: 'shoal volume ls --all-nodes' shows how far it is")}
 		}
 	}
@@ -140,7 +142,9 @@ func (c *Client) AwaitMove(ctx context.Context, move *shoalv1.VolumeMove, show f
 	if done, err := look(move); done {
 		return err
 	}
-	return c.pollVolumes(ctx, &shoalv1.ListVolumesRequest{}, func(resp *shoalv1.ListVolumesResponse) (bool, error) {
+	req := &shoalv1.WatchRequest{Volumes: &shoalv1.ListVolumesRequest{}}
+	return c.watchMoves(ctx, req, func(now *shoalv1.WatchResponse) (bool, error) {
+		resp := now.Volumes
 		i := slices.IndexFunc(resp.Moves, func(m *shoalv1.VolumeMove) bool { return m.Id == move.Id })
 		if i < 0 {
 			return true, errors.New("the managers no longer know the move: see 'shoal volume ls --all-nodes'")
@@ -162,11 +166,14 @@ func (c *Client) AwaitDrain(ctx context.Context, node string, before *shoalv1.Li
 		d.ended[m.Id] = MoveEnded(m)
 	}
 	d.note(before.GetDrained())
-	return c.pollVolumes(ctx, &shoalv1.ListVolumesRequest{Drain: node}, func(resp *shoalv1.ListVolumesResponse) (bool, error) {
-		if nodes, _, err := c.Nodes(ctx, node); err == nil && nodes[0].Availability != spec.AvailabilityDrain {
-			return true, fmt.Errorf("node %s was set to %s in the meantime", nodes[0].Name, nodes[0].Availability)
+	req := &shoalv1.WatchRequest{
+		Volumes: &shoalv1.ListVolumesRequest{Drain: node}, Nodes: &shoalv1.ListNodesRequest{Refs: []string{node}},
+	}
+	return c.watchMoves(ctx, req, func(now *shoalv1.WatchResponse) (bool, error) {
+		if n := now.Nodes.Nodes[0]; n.Availability != spec.AvailabilityDrain {
+			return true, fmt.Errorf("node %s was set to %s in the meantime", n.Name, n.Availability)
 		}
-		return d.look(resp)
+		return d.look(now.Volumes)
 	})
 }
 

@@ -21,8 +21,8 @@ const (
 	watchPoll = 50 * time.Millisecond
 )
 
-// Watcher reports changes of services, with all of their tasks, and of single tasks. Create
-// it with [Client.Watch], and end it with Close. Only one goroutine can use it at a time.
+// Watcher reports changes of services with all of their tasks, of single tasks, and of the lists of volumes,
+// addresses and nodes. Create it with [Client.Watch], and end it with Close. Only one goroutine can use it at a time.
 type Watcher struct {
 	c      *Client
 	req    *shoalv1.WatchRequest
@@ -31,6 +31,8 @@ type Watcher struct {
 	polls  bool
 	told   chan watched // of the stream that is open; nil: none is
 	cancel context.CancelFunc
+	// bridges makes Next ask once when the stream breaks. That call waits for a new leader or agent.
+	bridges bool
 }
 
 type watched struct {
@@ -50,8 +52,9 @@ func (w *Watcher) Close() {
 }
 
 // Next waits for a change, for half a second at most, and returns the current state.
-// Removed objects are missing from it. After an error for which [IsRetryable] returns true,
-// call Next again. When ctx ends, Next returns its error and the last state.
+// Removed services and tasks are missing from it. A list fails as its own call does.
+// After an error for which [IsRetryable] returns true, call Next again.
+// When ctx ends, Next returns its error and the last state.
 func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 	if w.polls {
 		if w.last != nil && !sleep.For(ctx, watchPoll) {
@@ -73,7 +76,7 @@ func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 		return w.last, ctx.Err()
 	case m := <-w.told:
 		w.heard = time.Now()
-		if m.err == nil {
+		if m.err == nil && w.complete(m.resp) {
 			w.last = m.resp
 			return w.last, nil
 		}
@@ -82,9 +85,12 @@ func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 			return w.last, ctx.Err()
 		}
 		if IsRetryable(m.err) {
+			if w.bridges && sleep.For(ctx, watchPoll) {
+				return w.ask(ctx)
+			}
 			return w.last, m.err
 		}
-		// A leader of before there was Watch. What else is wrong is said of questions, too.
+		// A leader of before there was Watch, or its lists. What else is wrong is said of questions, too.
 		w.polls = true
 		return w.ask(ctx)
 	case <-silence.C:
@@ -93,6 +99,12 @@ func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 	case <-tick:
 		return w.last, nil
 	}
+}
+
+// complete reports whether an answer has the lists that were asked for. An older leader ignores those requests.
+func (w *Watcher) complete(r *shoalv1.WatchResponse) bool {
+	return (w.req.Volumes == nil || r.Volumes != nil) && (w.req.Addresses == nil || r.Addresses != nil) &&
+		(w.req.Nodes == nil || r.Nodes != nil)
 }
 
 // open begins a stream. What it brings is taken over as fast as it comes, the newest
@@ -152,7 +164,7 @@ func (w *Watcher) ask(ctx context.Context) (*shoalv1.WatchResponse, error) {
 			}
 			now.Tasks = append(now.Tasks, ts...)
 		}
-		return nil
+		return w.askLists(ctx, now)
 	}()
 	w.heard = time.Now()
 	if err != nil {
@@ -163,4 +175,20 @@ func (w *Watcher) ask(ctx context.Context) (*shoalv1.WatchResponse, error) {
 	}
 	w.last = now
 	return now, nil
+}
+
+// askLists adds the lists that were asked for to an answer.
+func (w *Watcher) askLists(ctx context.Context, now *shoalv1.WatchResponse) (err error) {
+	if req := w.req.Volumes; req != nil {
+		now.Volumes, err = w.c.Volumes(ctx, req)
+	}
+	if req := w.req.Addresses; req != nil && err == nil {
+		now.Addresses = &shoalv1.ListAddressesResponse{}
+		now.Addresses.Addresses, err = w.c.Addresses(ctx, req.Refs...)
+	}
+	if req := w.req.Nodes; req != nil && err == nil {
+		now.Nodes = &shoalv1.ListNodesResponse{}
+		now.Nodes.Nodes, _, err = w.c.Nodes(ctx, req.Refs...)
+	}
+	return err
 }

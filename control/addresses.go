@@ -110,28 +110,29 @@ func (s *service) ListAddresses(
 	if err := s.m.awaitReports(ctx); err != nil {
 		return nil, err
 	}
+	return readList(s, req.Msg, s.addressList)
+}
+
+func (s *service) addressList(st *state.State, req *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error) {
 	resp := &shoalv1.ListAddressesResponse{}
-	err := s.read(func(st *state.State) error {
-		list, err := pick(req.Msg.GetRefs(), func() []spec.Address {
-			return slices.SortedFunc(slices.Values(st.Addresses()), func(a, b spec.Address) int {
-				return cmp.Compare(a.Name, b.Name)
-			})
-		}, st.Address)
-		if len(list) == 0 {
-			return err
-		}
-		nodes, users := st.Nodes(), st.AddressUsers()
-		for _, a := range list {
-			w := api.Address(a)
-			w.Status = addressStatus(a, nodes, s.m.holdings.of(a.ID), func(node string) bool {
-				s.m.mu.Lock()
-				defer s.m.mu.Unlock()
-				return s.m.applied[node] >= a.Version
-			})
-			w.Status.Services = users[a.Name]
-			resp.Addresses = append(resp.Addresses, w)
-		}
-		return nil
-	})
-	return connect.NewResponse(resp), err
+	list, err := pick(req.GetRefs(), func() []spec.Address {
+		return slices.SortedFunc(slices.Values(st.Addresses()), func(a, b spec.Address) int {
+			return cmp.Compare(a.Name, b.Name)
+		})
+	}, st.Address)
+	if len(list) == 0 {
+		return resp, err
+	}
+	nodes, users := st.Nodes(), st.AddressUsers()
+	for _, a := range list {
+		w := api.Address(a)
+		w.Status = addressStatus(a, nodes, s.m.holdings.of(a.ID), func(node string) bool {
+			s.m.mu.Lock()
+			defer s.m.mu.Unlock()
+			return s.m.applied[node] >= a.Version
+		})
+		w.Status.Services = users[a.Name]
+		resp.Addresses = append(resp.Addresses, w)
+	}
+	return resp, nil
 }

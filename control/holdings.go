@@ -2,9 +2,12 @@ package control
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -38,8 +41,8 @@ type handover struct {
 }
 
 // note keeps a node's report, and returns what the node has taken or released. The first report to a new leader tells
-// of no change.
-func (h *holdings) note(node string, states []*shoalv1.AddressState, now time.Time) (changes []handover) {
+// of no change. differs reports whether anything in the report is new.
+func (h *holdings) note(node string, states []*shoalv1.AddressState, now time.Time) (changes []handover, differs bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.nodes == nil {
@@ -66,7 +69,9 @@ func (h *holdings) note(node string, states []*shoalv1.AddressState, now time.Ti
 		next[s.GetId()] = is
 	}
 	h.nodes[node] = next
-	return changes
+	return changes, !maps.EqualFunc(before, next, func(a, b holding) bool {
+		return proto.Equal(a.AddressState, b.AddressState)
+	})
 }
 
 // of returns the reports of an address, by node.
@@ -85,7 +90,11 @@ func (h *holdings) of(address string) map[string]holding {
 // hearAddresses notes what a node reports of floating addresses, and makes events of what it has taken or released.
 func (m *Manager) hearAddresses(n spec.Node, states []*shoalv1.AddressState) {
 	now := time.Now()
-	for _, c := range m.holdings.note(n.ID, states, now) {
+	changes, differs := m.holdings.note(n.ID, states, now)
+	if differs {
+		defer m.tellNews()
+	}
+	for _, c := range changes {
 		var a spec.Address
 		m.fsm.read(func(st *state.State) { a, _ = st.Address(c.address) })
 		if a.ID != c.address {

@@ -30,7 +30,7 @@ func TestHoldingsFollowAFailover(t *testing.T) {
 		{"n1", false, []handover{{"a", false}}, []string{"n2"}},
 	} {
 		now = now.Add(time.Second)
-		changes := h.note(step.node, []*shoalv1.AddressState{nil, {Id: "a", Held: step.held, Able: true}}, now)
+		changes, _ := h.note(step.node, []*shoalv1.AddressState{nil, {Id: "a", Held: step.held, Able: true}}, now)
 		status := addressStatus(a, nodes, h.of("a"), func(string) bool { return true })
 		if !slices.Equal(changes, step.changes) || !slices.Equal(status.GetHolders(), step.holders) {
 			t.Errorf("step %d: changes %v, status %v", i, changes, status)

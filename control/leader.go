@@ -122,8 +122,15 @@ func (m *Manager) follows(id string, index uint64) {
 	}
 }
 
-// news is closed when a node says something else than before of what its kernel follows,
-// or can't do. Take it before reading that.
+// tellNews wakes those who wait for news.
+func (m *Manager) tellNews() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.tidings.ring()
+}
+
+// news is closed when something changes that the leader knows beside the state: what nodes report, and which
+// managers vote. Take it before reading that.
 func (m *Manager) news() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -370,6 +377,7 @@ func (m *Manager) add(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.adding = id
+	m.tidings.ring()
 }
 
 // managing notes whether a node's raft runs.

@@ -413,25 +413,26 @@ func (s *service) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.U
 }
 
 func (s *service) ListNodes(_ context.Context, req *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error) {
+	return readList(s, req.Msg, s.nodeList)
+}
+
+func (s *service) nodeList(st *state.State, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
 	resp := &shoalv1.ListNodesResponse{}
-	err := s.read(func(st *state.State) error {
-		ns, err := pick(req.Msg.Refs, st.Nodes, st.Node)
-		dark, port := s.m.darkPaths(st), 0
-		if c, ok := st.Cluster(); ok {
-			port = c.DataPathPort
+	ns, err := pick(req.Refs, st.Nodes, st.Node)
+	dark, port := s.m.darkPaths(st), 0
+	if c, ok := st.Cluster(); ok {
+		port = c.DataPathPort
+	}
+	for _, n := range ns {
+		info := s.nodeInfo(n)
+		info.Findings = s.m.nodeFindings(st, n)
+		if d := dark[n.ID]; len(d) > 0 {
+			info.Unreached = d
+			info.Message = strings.TrimPrefix(info.Message+"; "+unreachedText(d, port), "; ")
 		}
-		for _, n := range ns {
-			info := s.nodeInfo(n)
-			info.Findings = s.m.nodeFindings(st, n)
-			if d := dark[n.ID]; len(d) > 0 {
-				info.Unreached = d
-				info.Message = strings.TrimPrefix(info.Message+"; "+unreachedText(d, port), "; ")
-			}
-			resp.Nodes = append(resp.Nodes, info)
-		}
-		return err
-	})
-	return connect.NewResponse(resp), err
+		resp.Nodes = append(resp.Nodes, info)
+	}
+	return resp, err
 }
 
 func (s *service) nodeInfo(n spec.Node) *shoalv1.NodeInfo {
@@ -613,10 +614,10 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	bound(r)
 	s.m.seen(r.Node)
 	s.m.halts(r.Node, r.Halting)
+	s.m.hearAddresses(known, r.GetAddresses()) // first, or Watch would show its old report as up to date
 	s.m.follows(r.Node, r.Applied)
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
-	s.m.hearAddresses(known, r.GetAddresses())
 	s.m.countsCanaries(r.Node, r.CanaryCounts)
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)

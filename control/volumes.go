@@ -65,33 +65,34 @@ func (s *service) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 
 // ListVolumes tells where the volumes are, what is being moved, and what needs attention.
 func (s *service) ListVolumes(_ context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
+	return readList(s, req.Msg, s.volumeList)
+}
+
+func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
 	resp := &shoalv1.ListVolumesResponse{}
-	err := s.read(func(st *state.State) error {
-		resp.Tracked = st.VolumesIndex("") > 0
-		if req.Msg.Copies {
-			for _, c := range st.VolumeCopies() {
-				resp.Copies = append(resp.Copies, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName,
-					Empty: c.Empty, Mounted: c.Mounted, Writers: c.Writers, Stack: c.Stack})
-			}
+	resp.Tracked = st.VolumesIndex("") > 0
+	if req.Copies {
+		for _, c := range st.VolumeCopies() {
+			resp.Copies = append(resp.Copies, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName,
+				Empty: c.Empty, Mounted: c.Mounted, Writers: c.Writers, Stack: c.Stack})
 		}
-		for _, m := range st.Moves() {
-			resp.Moves = append(resp.Moves, s.moveInfo(st, m))
-		}
-		for _, w := range st.VolumeWarnings() {
-			resp.Warnings = append(resp.Warnings, &shoalv1.VolumeWarning{Kind: w.Kind, Volume: w.Volume, Service: w.Service, Slot: int32(w.Slot),
-				Node: w.Node, Message: w.Message, Hint: w.Hint})
-		}
-		if req.Msg.Drain == "" {
-			return nil
-		}
-		drained, err := st.DrainOf(req.Msg.Drain)
-		for _, d := range drained {
-			resp.Drained = append(resp.Drained, &shoalv1.ListVolumesResponse_Drained{Task: d.Task, Service: d.Service,
-				Volume: d.Volume, Outcome: d.Outcome, Message: d.Message})
-		}
-		return err
-	})
-	return connect.NewResponse(resp), err
+	}
+	for _, m := range st.Moves() {
+		resp.Moves = append(resp.Moves, s.moveInfo(st, m))
+	}
+	for _, w := range st.VolumeWarnings() {
+		resp.Warnings = append(resp.Warnings, &shoalv1.VolumeWarning{Kind: w.Kind, Volume: w.Volume, Service: w.Service,
+			Slot: int32(w.Slot), Node: w.Node, Message: w.Message, Hint: w.Hint})
+	}
+	if req.Drain == "" {
+		return resp, nil
+	}
+	drained, err := st.DrainOf(req.Drain)
+	for _, d := range drained {
+		resp.Drained = append(resp.Drained, &shoalv1.ListVolumesResponse_Drained{Task: d.Task, Service: d.Service,
+			Volume: d.Volume, Outcome: d.Outcome, Message: d.Message})
+	}
+	return resp, err
 }
 
 // MoveVolume begins or cancels the move of a volume.
@@ -184,6 +185,9 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 		}
 		return nil
 	})
+	if err == nil && len(r.Steps) > 0 {
+		s.m.tellNews() // of the copied bytes
+	}
 	if err != nil || len(cmd.Found)+len(cmd.Gone)+len(cmd.Steps) == 0 {
 		return err
 	}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,10 +26,12 @@ const (
 	watchDelay = 250 * time.Millisecond
 )
 
-// Watch streams how some services and tasks are, until the client has enough or another
+// Watch streams how some objects are, until the client has enough or another
 // manager leads. What changes again while it is told is told as it is then.
 func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchRequest], stream *connect.ServerStream[shoalv1.WatchResponse]) error {
-	if n := len(req.Msg.Services) + len(req.Msg.Tasks); n == 0 || n > maxWatched {
+	r := req.Msg
+	n := len(r.Services) + len(r.Tasks) + len(r.Addresses.GetRefs()) + len(r.Nodes.GetRefs())
+	if n > maxWatched || n == 0 && r.Volumes == nil && r.Addresses == nil && r.Nodes == nil {
 		return invalid(fmt.Errorf("watch: name services or tasks, %d at most", maxWatched))
 	}
 	term, err := s.m.sureTerm()
@@ -50,7 +53,7 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 		var work time.Duration
 		if err := s.read(func(st *state.State) (err error) {
 			locked := time.Now()
-			now, err = s.watched(st, req.Msg)
+			now, err = s.watched(st, r)
 			work = time.Since(locked)
 			return err
 		}); err != nil {
@@ -83,7 +86,7 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 	}
 }
 
-// watched is what there is of what is asked for. Its error is that a name is ambiguous.
+// watched is what there is of what is asked for. Its error is that a name is ambiguous, or that of a list.
 func (s *service) watched(st *state.State, req *shoalv1.WatchRequest) (*shoalv1.WatchResponse, error) {
 	out := &shoalv1.WatchResponse{}
 	faults := s.m.faultsByObject(st)
@@ -119,5 +122,29 @@ func (s *service) watched(st *state.State, req *shoalv1.WatchRequest) (*shoalv1.
 			add(t)
 		}
 	}
-	return out, nil
+	return out, cmp.Or(
+		watchList(st, req.Volumes, s.volumeList, &out.Volumes),
+		watchList(st, req.Addresses, s.addressList, &out.Addresses),
+		watchList(st, req.Nodes, s.nodeList, &out.Nodes))
+}
+
+// A lister makes the answer to a request for a list, for the list's own call and for Watch.
+type lister[Q, A any] func(*state.State, *Q) (*A, error)
+
+// watchList puts a list into out, unless req is nil.
+func watchList[Q, A any](st *state.State, req *Q, list lister[Q, A], out **A) (err error) {
+	if req != nil {
+		*out, err = list(st, req)
+	}
+	return err
+}
+
+// readList answers a list's own call.
+func readList[Q, A any](s *service, req *Q, list lister[Q, A]) (*connect.Response[A], error) {
+	var out *A
+	err := s.read(func(st *state.State) (err error) {
+		out, err = list(st, req)
+		return err
+	})
+	return connect.NewResponse(out), err
 }

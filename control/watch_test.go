@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -120,6 +122,55 @@ func TestWatchOfTasks(t *testing.T) {
 			t.Errorf("%d tasks: %v", len(bad.Tasks), s.Err())
 		}
 		s.Close()
+	}
+}
+
+// TestWatchOfLists follows volumes, an address and a node in one stream.
+func TestWatchOfLists(t *testing.T) {
+	n, w := withWorker(t)
+	says(t, n, n, state.Level)
+	eventually(t, "the current level", func() error {
+		if level := n.level(); level != state.Level {
+			return fmt.Errorf("level %d", level)
+		}
+		return nil
+	})
+	says(t, n, n, state.Level)
+	says(t, n, w, state.Level)
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	id, worker := spec.NewID(), n.as(w.node.ID, spec.RoleWorker)
+	must(n.ctl.CreateAddress(testCtx(t), connect.NewRequest(&shoalv1.CreateAddressRequest{
+		Address: &shoalv1.Address{Id: id, Name: "public", Addrs: []string{"192.0.2.100"}}})))
+	until, _ := n.watch(t, &shoalv1.WatchRequest{Volumes: &shoalv1.ListVolumesRequest{},
+		Addresses: &shoalv1.ListAddressesRequest{}, Nodes: &shoalv1.ListNodesRequest{Refs: []string{w.node.ID}}})
+	until("the lists", func(r *shoalv1.WatchResponse) bool {
+		return r.Volumes.GetTracked() && len(r.Addresses.GetAddresses()) == 1 && len(r.Nodes.GetNodes()) == 1
+	})
+
+	must(worker.SyncVolumes(testCtx(t), connect.NewRequest(&shoalv1.SyncVolumesRequest{Node: w.node.ID, Listed: true,
+		Volumes: []*shoalv1.VolumeCopy{{Name: "data"}}})))
+	must(n.ctl.MoveVolume(testCtx(t), connect.NewRequest(&shoalv1.MoveVolumeRequest{Name: "data", To: n.node.ID})))
+	until("a move", func(r *shoalv1.WatchResponse) bool { return len(r.Volumes.Moves) == 1 })
+
+	news := n.mgr.news()
+	must(worker.Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID,
+		Addresses: []*shoalv1.AddressState{{Id: id, Held: true}}})))
+	if news == n.mgr.news() {
+		t.Error("a new holder doesn't wake the streams")
+	}
+	until("a holder", func(r *shoalv1.WatchResponse) bool { return len(r.Addresses.Addresses[0].Status.Holders) == 1 })
+
+	must(n.ctl.UpdateNode(testCtx(t), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: w.node.ID, Name: new("other")})))
+	until("a new name", func(r *shoalv1.WatchResponse) bool { return r.Nodes.Nodes[0].Name == "other" })
+
+	_, end := n.watch(t, &shoalv1.WatchRequest{Addresses: &shoalv1.ListAddressesRequest{Refs: []string{"no-such"}}})
+	if err := end(); connect.CodeOf(err) != connect.CodeNotFound {
+		t.Errorf("the stream of an unknown address ends with %v", err)
 	}
 }
 

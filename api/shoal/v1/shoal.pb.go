@@ -8698,9 +8698,13 @@ func (x *DisconnectNetworkResponse) GetService() *Service {
 }
 
 type WatchRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Services      []string               `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"` // IDs or names; with all of their tasks
-	Tasks         []string               `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`       // IDs or names
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Services []string               `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"` // IDs or names; with all of their tasks
+	Tasks    []string               `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`       // IDs or names
+	// Each of these asks for the answer of its call. An error of that call, such as for an unknown name, ends the stream.
+	Volumes       *ListVolumesRequest   `protobuf:"bytes,3,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	Addresses     *ListAddressesRequest `protobuf:"bytes,4,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	Nodes         *ListNodesRequest     `protobuf:"bytes,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8749,11 +8753,36 @@ func (x *WatchRequest) GetTasks() []string {
 	return nil
 }
 
+func (x *WatchRequest) GetVolumes() *ListVolumesRequest {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *WatchRequest) GetAddresses() *ListAddressesRequest {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *WatchRequest) GetNodes() *ListNodesRequest {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
 // WatchResponse lacks what is no more.
 type WatchResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Services      []*Service             `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
-	Tasks         []*Task                `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"` // of the services and those asked for, also those that have ended
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Services []*Service             `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
+	Tasks    []*Task                `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"` // of the services and those asked for, also those that have ended
+	// Each of these is set if it was asked for. Older leaders set none.
+	Volumes       *ListVolumesResponse   `protobuf:"bytes,3,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	Addresses     *ListAddressesResponse `protobuf:"bytes,4,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	Nodes         *ListNodesResponse     `protobuf:"bytes,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8798,6 +8827,27 @@ func (x *WatchResponse) GetServices() []*Service {
 func (x *WatchResponse) GetTasks() []*Task {
 	if x != nil {
 		return x.Tasks
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetVolumes() *ListVolumesResponse {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetAddresses() *ListAddressesResponse {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *WatchResponse) GetNodes() *ListNodesResponse {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -23877,13 +23927,19 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06target\x18\x02 \x01(\tR\x06target\"l\n" +
 	"\x19DisconnectNetworkResponse\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\x12+\n" +
-	"\aservice\x18\x02 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"@\n" +
+	"\aservice\x18\x02 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xe8\x01\n" +
 	"\fWatchRequest\x12\x1a\n" +
 	"\bservices\x18\x01 \x03(\tR\bservices\x12\x14\n" +
-	"\x05tasks\x18\x02 \x03(\tR\x05tasks\"d\n" +
+	"\x05tasks\x18\x02 \x03(\tR\x05tasks\x126\n" +
+	"\avolumes\x18\x03 \x01(\v2\x1c.shoal.v1.ListVolumesRequestR\avolumes\x12<\n" +
+	"\taddresses\x18\x04 \x01(\v2\x1e.shoal.v1.ListAddressesRequestR\taddresses\x120\n" +
+	"\x05nodes\x18\x05 \x01(\v2\x1a.shoal.v1.ListNodesRequestR\x05nodes\"\x8f\x02\n" +
 	"\rWatchResponse\x12-\n" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\x12$\n" +
-	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\"E\n" +
+	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\x127\n" +
+	"\avolumes\x18\x03 \x01(\v2\x1d.shoal.v1.ListVolumesResponseR\avolumes\x12=\n" +
+	"\taddresses\x18\x04 \x01(\v2\x1f.shoal.v1.ListAddressesResponseR\taddresses\x121\n" +
+	"\x05nodes\x18\x05 \x01(\v2\x1b.shoal.v1.ListNodesResponseR\x05nodes\"E\n" +
 	"\rEventsRequest\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x19\n" +
 	"\buntil_ms\x18\x02 \x01(\x03R\auntilMs\"\xa8\x02\n" +
@@ -25608,418 +25664,424 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	44,  // 101: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
 	51,  // 102: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
 	44,  // 103: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	44,  // 104: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	51,  // 105: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	334, // 106: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	45,  // 107: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	17,  // 108: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	44,  // 109: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 110: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 111: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	44,  // 112: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	44,  // 113: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 114: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 115: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 116: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	51,  // 117: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	51,  // 118: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	50,  // 119: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	50,  // 120: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	51,  // 121: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	51,  // 122: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 123: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	145, // 124: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 125: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 126: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	51,  // 127: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	126, // 128: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	110, // 129: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	112, // 130: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	134, // 131: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	136, // 132: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	51,  // 133: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	335, // 134: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 135: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	51,  // 136: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	52,  // 137: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	336, // 138: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	52,  // 139: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 140: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	53,  // 141: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	52,  // 142: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 143: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	155, // 144: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	190, // 145: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	158, // 146: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	155, // 147: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	158, // 148: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	52,  // 149: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	337, // 150: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	337, // 151: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 152: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 153: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	338, // 154: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 155: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 156: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 157: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 158: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 159: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	91,  // 160: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 161: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 162: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 163: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 164: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	41,  // 165: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	185, // 166: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	339, // 167: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	51,  // 168: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 169: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	44,  // 170: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	52,  // 171: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	53,  // 172: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	19,  // 173: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	190, // 174: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	340, // 175: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	97,  // 176: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	191, // 177: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 178: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	341, // 179: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	345, // 180: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	342, // 181: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 182: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	193, // 183: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	343, // 184: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	344, // 185: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	99,  // 186: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	346, // 187: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	199, // 188: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	200, // 189: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	201, // 190: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	347, // 191: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	200, // 192: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	199, // 193: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	348, // 194: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	200, // 195: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	349, // 196: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	350, // 197: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	351, // 198: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	214, // 199: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	218, // 200: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	46,  // 201: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	353, // 202: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	218, // 203: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	45,  // 204: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	51,  // 205: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	224, // 206: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 207: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	51,  // 208: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	354, // 209: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	45,  // 210: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	117, // 211: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	355, // 212: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	356, // 213: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	357, // 214: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	359, // 215: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	360, // 216: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	361, // 217: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	362, // 218: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	241, // 219: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	45,  // 220: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 221: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	363, // 222: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	49,  // 223: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	364, // 224: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	264, // 225: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	269, // 226: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	45,  // 227: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	269, // 228: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	264, // 229: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	365, // 230: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	366, // 231: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	288, // 232: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	367, // 233: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	368, // 234: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	288, // 235: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	369, // 236: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	52,  // 237: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	306, // 238: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	52,  // 239: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 240: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	52,  // 241: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	370, // 242: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	371, // 243: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	49,  // 244: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	46,  // 245: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 246: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	45,  // 247: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	352, // 248: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	358, // 249: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	241, // 250: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 251: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	45,  // 252: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	91,  // 253: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	93,  // 254: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	95,  // 255: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	110, // 256: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	112, // 257: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	100, // 258: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	102, // 259: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	104, // 260: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	106, // 261: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	108, // 262: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	118, // 263: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	120, // 264: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	122, // 265: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	124, // 266: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	126, // 267: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	128, // 268: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	130, // 269: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	132, // 270: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	134, // 271: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	136, // 272: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	173, // 273: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	175, // 274: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	177, // 275: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	179, // 276: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	181, // 277: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	183, // 278: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	202, // 279: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	204, // 280: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 281: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 282: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 283: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 284: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 285: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 286: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 287: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	186, // 288: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	147, // 289: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	149, // 290: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	151, // 291: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	116, // 292: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	114, // 293: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	55,  // 294: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	57,  // 295: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	161, // 296: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	163, // 297: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	165, // 298: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	169, // 299: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 300: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	167, // 301: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	262, // 302: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	63,  // 303: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	65,  // 304: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	67,  // 305: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	69,  // 306: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	71,  // 307: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	72,  // 308: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	74,  // 309: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	76,  // 310: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	82,  // 311: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	78,  // 312: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	84,  // 313: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	86,  // 314: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	89,  // 315: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	156, // 316: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	159, // 317: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	153, // 318: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	171, // 319: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	188, // 320: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	192, // 321: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	195, // 322: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	197, // 323: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	206, // 324: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	137, // 325: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	139, // 326: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	141, // 327: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	143, // 328: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	59,  // 329: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	265, // 330: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	267, // 331: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	270, // 332: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	272, // 333: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	274, // 334: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	275, // 335: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	277, // 336: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	279, // 337: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	281, // 338: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	283, // 339: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	285, // 340: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	286, // 341: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	227, // 342: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	229, // 343: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	289, // 344: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	291, // 345: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	293, // 346: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	295, // 347: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	297, // 348: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	299, // 349: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	235, // 350: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	236, // 351: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	242, // 352: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	244, // 353: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	239, // 354: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	260, // 355: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	246, // 356: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	248, // 357: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	250, // 358: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	252, // 359: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	254, // 360: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	256, // 361: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	258, // 362: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	220, // 363: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	222, // 364: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	116, // 365: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	225, // 366: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	231, // 367: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	233, // 368: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	215, // 369: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	216, // 370: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	212, // 371: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	208, // 372: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	210, // 373: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	313, // 374: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	304, // 375: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	307, // 376: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	309, // 377: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	311, // 378: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	313, // 379: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	302, // 380: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	301, // 381: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	92,  // 382: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	94,  // 383: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	96,  // 384: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	111, // 385: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	113, // 386: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	101, // 387: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	103, // 388: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	105, // 389: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	107, // 390: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	109, // 391: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	119, // 392: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	121, // 393: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	123, // 394: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	125, // 395: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	127, // 396: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	129, // 397: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	131, // 398: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	133, // 399: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	135, // 400: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	146, // 401: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	174, // 402: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	176, // 403: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	178, // 404: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	180, // 405: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	182, // 406: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	184, // 407: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	203, // 408: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	205, // 409: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 410: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 411: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 412: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 413: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 414: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 415: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 416: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	187, // 417: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	148, // 418: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	150, // 419: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	152, // 420: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	117, // 421: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	115, // 422: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	56,  // 423: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	58,  // 424: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	162, // 425: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	164, // 426: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	166, // 427: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	170, // 428: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 429: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	168, // 430: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	263, // 431: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	64,  // 432: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	66,  // 433: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	68,  // 434: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	70,  // 435: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	73,  // 436: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	73,  // 437: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	75,  // 438: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	77,  // 439: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	83,  // 440: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	79,  // 441: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	85,  // 442: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	87,  // 443: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	90,  // 444: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	157, // 445: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	160, // 446: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	154, // 447: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	172, // 448: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	189, // 449: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	194, // 450: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	196, // 451: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	198, // 452: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	207, // 453: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	138, // 454: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	140, // 455: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	142, // 456: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	144, // 457: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	60,  // 458: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	266, // 459: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	268, // 460: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	271, // 461: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	273, // 462: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	276, // 463: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	276, // 464: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	278, // 465: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	280, // 466: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	282, // 467: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	284, // 468: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	268, // 469: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	287, // 470: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	228, // 471: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	230, // 472: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	290, // 473: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	292, // 474: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	294, // 475: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	296, // 476: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	298, // 477: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	300, // 478: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	238, // 479: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	237, // 480: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	243, // 481: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	245, // 482: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	240, // 483: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	261, // 484: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	247, // 485: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	249, // 486: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	251, // 487: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	253, // 488: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	255, // 489: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	257, // 490: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	259, // 491: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	221, // 492: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	223, // 493: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	117, // 494: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	226, // 495: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	232, // 496: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	234, // 497: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	219, // 498: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	217, // 499: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	213, // 500: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	209, // 501: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	211, // 502: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	314, // 503: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	305, // 504: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	308, // 505: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	310, // 506: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	312, // 507: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	314, // 508: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	303, // 509: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	308, // 510: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	382, // [382:511] is the sub-list for method output_type
-	253, // [253:382] is the sub-list for method input_type
-	253, // [253:253] is the sub-list for extension type_name
-	253, // [253:253] is the sub-list for extension extendee
-	0,   // [0:253] is the sub-list for field type_name
+	202, // 104: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	106, // 105: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	147, // 106: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	44,  // 107: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	51,  // 108: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	203, // 109: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	107, // 110: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	148, // 111: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	334, // 112: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	45,  // 113: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	17,  // 114: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	44,  // 115: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 116: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 117: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	44,  // 118: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	44,  // 119: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 120: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 121: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 122: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	51,  // 123: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	51,  // 124: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	50,  // 125: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	50,  // 126: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	51,  // 127: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	51,  // 128: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 129: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	145, // 130: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 131: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 132: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	51,  // 133: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	126, // 134: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	110, // 135: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	112, // 136: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	134, // 137: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	136, // 138: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	51,  // 139: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	335, // 140: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 141: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	51,  // 142: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	52,  // 143: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	336, // 144: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	52,  // 145: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	52,  // 146: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	53,  // 147: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	52,  // 148: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	52,  // 149: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	155, // 150: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	190, // 151: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	158, // 152: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	155, // 153: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	158, // 154: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	52,  // 155: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	337, // 156: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	337, // 157: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 158: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 159: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	338, // 160: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 161: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 162: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 163: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 164: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 165: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	91,  // 166: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 167: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 168: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 169: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 170: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	41,  // 171: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	185, // 172: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	339, // 173: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	51,  // 174: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 175: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	44,  // 176: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	52,  // 177: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	53,  // 178: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	19,  // 179: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	190, // 180: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	340, // 181: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	97,  // 182: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	191, // 183: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 184: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	341, // 185: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	345, // 186: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	342, // 187: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 188: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	193, // 189: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	343, // 190: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	344, // 191: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	99,  // 192: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	346, // 193: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	199, // 194: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	200, // 195: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	201, // 196: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	347, // 197: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	200, // 198: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	199, // 199: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	348, // 200: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	200, // 201: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	349, // 202: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	350, // 203: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	351, // 204: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	214, // 205: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	218, // 206: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	46,  // 207: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	353, // 208: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	218, // 209: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	45,  // 210: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	51,  // 211: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	224, // 212: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 213: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	51,  // 214: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	354, // 215: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	45,  // 216: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	117, // 217: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	355, // 218: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	356, // 219: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	357, // 220: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	359, // 221: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	360, // 222: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	361, // 223: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	362, // 224: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	241, // 225: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	45,  // 226: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	12,  // 227: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	363, // 228: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	49,  // 229: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	364, // 230: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	264, // 231: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	269, // 232: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	45,  // 233: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	269, // 234: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	264, // 235: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	365, // 236: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	366, // 237: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	288, // 238: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	367, // 239: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	368, // 240: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	288, // 241: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	369, // 242: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	52,  // 243: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	306, // 244: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	52,  // 245: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	52,  // 246: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	52,  // 247: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	370, // 248: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	371, // 249: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	49,  // 250: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	46,  // 251: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 252: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	45,  // 253: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	352, // 254: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	358, // 255: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	241, // 256: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 257: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	45,  // 258: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	91,  // 259: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	93,  // 260: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	95,  // 261: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	110, // 262: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	112, // 263: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	100, // 264: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	102, // 265: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	104, // 266: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	106, // 267: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	108, // 268: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	118, // 269: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	120, // 270: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	122, // 271: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	124, // 272: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	126, // 273: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	128, // 274: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	130, // 275: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	132, // 276: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	134, // 277: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	136, // 278: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	173, // 279: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	175, // 280: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	177, // 281: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	179, // 282: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	181, // 283: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	183, // 284: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	202, // 285: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	204, // 286: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 287: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 288: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 289: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 290: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 291: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 292: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 293: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	186, // 294: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	147, // 295: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	149, // 296: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	151, // 297: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	116, // 298: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	114, // 299: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	55,  // 300: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	57,  // 301: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	161, // 302: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	163, // 303: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	165, // 304: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	169, // 305: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 306: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	167, // 307: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	262, // 308: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	63,  // 309: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	65,  // 310: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	67,  // 311: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	69,  // 312: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	71,  // 313: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	72,  // 314: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	74,  // 315: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	76,  // 316: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	82,  // 317: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	78,  // 318: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	84,  // 319: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	86,  // 320: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	89,  // 321: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	156, // 322: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	159, // 323: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	153, // 324: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	171, // 325: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	188, // 326: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	192, // 327: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	195, // 328: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	197, // 329: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	206, // 330: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	137, // 331: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	139, // 332: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	141, // 333: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	143, // 334: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	59,  // 335: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	265, // 336: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	267, // 337: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	270, // 338: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	272, // 339: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	274, // 340: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	275, // 341: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	277, // 342: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	279, // 343: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	281, // 344: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	283, // 345: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	285, // 346: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	286, // 347: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	227, // 348: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	229, // 349: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	289, // 350: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	291, // 351: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	293, // 352: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	295, // 353: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	297, // 354: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	299, // 355: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	235, // 356: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	236, // 357: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	242, // 358: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	244, // 359: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	239, // 360: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	260, // 361: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	246, // 362: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	248, // 363: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	250, // 364: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	252, // 365: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	254, // 366: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	256, // 367: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	258, // 368: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	220, // 369: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	222, // 370: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	116, // 371: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	225, // 372: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	231, // 373: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	233, // 374: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	215, // 375: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	216, // 376: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	212, // 377: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	208, // 378: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	210, // 379: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	313, // 380: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	304, // 381: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	307, // 382: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	309, // 383: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	311, // 384: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	313, // 385: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	302, // 386: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	301, // 387: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	92,  // 388: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	94,  // 389: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	96,  // 390: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	111, // 391: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	113, // 392: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	101, // 393: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	103, // 394: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	105, // 395: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	107, // 396: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	109, // 397: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	119, // 398: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	121, // 399: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	123, // 400: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	125, // 401: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	127, // 402: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	129, // 403: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	131, // 404: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	133, // 405: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	135, // 406: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	146, // 407: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	174, // 408: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	176, // 409: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	178, // 410: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	180, // 411: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	182, // 412: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	184, // 413: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	203, // 414: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	205, // 415: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 416: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 417: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 418: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 419: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 420: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 421: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 422: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	187, // 423: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	148, // 424: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	150, // 425: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	152, // 426: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	117, // 427: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	115, // 428: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	56,  // 429: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	58,  // 430: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	162, // 431: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	164, // 432: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	166, // 433: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	170, // 434: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 435: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	168, // 436: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	263, // 437: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	64,  // 438: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	66,  // 439: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	68,  // 440: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	70,  // 441: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	73,  // 442: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	73,  // 443: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	75,  // 444: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	77,  // 445: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	83,  // 446: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	79,  // 447: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	85,  // 448: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	87,  // 449: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	90,  // 450: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	157, // 451: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	160, // 452: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	154, // 453: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	172, // 454: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	189, // 455: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	194, // 456: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	196, // 457: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	198, // 458: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	207, // 459: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	138, // 460: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	140, // 461: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	142, // 462: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	144, // 463: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	60,  // 464: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	266, // 465: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	268, // 466: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	271, // 467: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	273, // 468: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	276, // 469: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	276, // 470: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	278, // 471: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	280, // 472: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	282, // 473: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	284, // 474: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	268, // 475: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	287, // 476: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	228, // 477: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	230, // 478: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	290, // 479: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	292, // 480: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	294, // 481: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	296, // 482: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	298, // 483: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	300, // 484: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	238, // 485: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	237, // 486: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	243, // 487: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	245, // 488: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	240, // 489: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	261, // 490: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	247, // 491: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	249, // 492: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	251, // 493: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	253, // 494: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	255, // 495: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	257, // 496: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	259, // 497: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	221, // 498: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	223, // 499: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	117, // 500: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	226, // 501: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	232, // 502: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	234, // 503: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	219, // 504: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	217, // 505: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	213, // 506: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	209, // 507: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	211, // 508: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	314, // 509: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	305, // 510: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	308, // 511: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	310, // 512: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	312, // 513: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	314, // 514: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	303, // 515: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	308, // 516: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	388, // [388:517] is the sub-list for method output_type
+	259, // [259:388] is the sub-list for method input_type
+	259, // [259:259] is the sub-list for extension type_name
+	259, // [259:259] is the sub-list for extension extendee
+	0,   // [0:259] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }

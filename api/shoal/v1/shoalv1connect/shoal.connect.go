@@ -371,8 +371,8 @@ type ControlClient interface {
 	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
 	// Events streams what happens in the cluster, as the leader sees it.
 	Events(context.Context, *connect.Request[v1.EventsRequest]) (*connect.ServerStreamForClient[v1.Event], error)
-	// Watch streams how some services and tasks are: at first, whenever one of them is
-	// otherwise, and every second.
+	// Watch streams services, tasks, volumes with their moves, floating addresses and nodes: at first, after each
+	// change, and every second.
 	Watch(context.Context, *connect.Request[v1.WatchRequest]) (*connect.ServerStreamForClient[v1.WatchResponse], error)
 	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
 	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)
@@ -1430,8 +1430,8 @@ type ControlHandler interface {
 	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
 	// Events streams what happens in the cluster, as the leader sees it.
 	Events(context.Context, *connect.Request[v1.EventsRequest], *connect.ServerStream[v1.Event]) error
-	// Watch streams how some services and tasks are: at first, whenever one of them is
-	// otherwise, and every second.
+	// Watch streams services, tasks, volumes with their moves, floating addresses and nodes: at first, after each
+	// change, and every second.
 	Watch(context.Context, *connect.Request[v1.WatchRequest], *connect.ServerStream[v1.WatchResponse]) error
 	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
 	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)

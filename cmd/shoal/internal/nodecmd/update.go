@@ -11,6 +11,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -95,11 +96,13 @@ func awaitVoter(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, limit time
 	what := "Waiting for " + n.Name + " to vote"
 	done, far := c.Progress(what), ""
 	defer func() { done() }()
+	w := c.API().Watch(&shoalv1.WatchRequest{Nodes: &shoalv1.ListNodesRequest{}})
+	defer w.Close()
 	for end := time.Now().Add(limit); ; {
-		nodes, _, err := c.Nodes(ctx)
+		now, err := w.Next(ctx)
 		if err == nil {
 			told := false // a leader of an older version says of nobody that he votes
-			for _, o := range nodes {
+			for _, o := range now.Nodes.Nodes {
 				told = told || o.Voter
 				switch {
 				case o.Id != n.Id:
@@ -128,9 +131,8 @@ func awaitVoter(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, limit time
 			}
 			return cli.Pending("node %s was promoted, but timed out after %s without becoming a voter: run 'shoal doctor' on it; it keeps retrying", n.Name, limit)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
+		if err != nil {
+			sleep.For(ctx, 100*time.Millisecond)
 		}
 	}
 }
