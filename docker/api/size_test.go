@@ -1,0 +1,15 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/sizetest"
+)
+
+// TestPackageStaysSmall keeps new features out of the central types.
+func TestPackageStaysSmall(t *testing.T) {
+	sizetest.Check(t, sizetest.Limits{
+		Types:  []sizetest.Type{{Name: "Server", Methods: 170, Fields: 8}},
+		Advice: `give the feature a type of its own: see "Keep the central types small" in CONTRIBUTING.md`,
+	})
+}
