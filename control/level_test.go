@@ -30,6 +30,21 @@ func says(t *testing.T, to, n *simNode, level int32) {
 	}
 }
 
+// upgrade takes the cluster of the leader l, and its nodes, to this build's level.
+func upgrade(t *testing.T, l *simNode, nodes ...*simNode) {
+	t.Helper()
+	eventually(t, "this build's level", func() error {
+		level := l.level() // first, because the levels of nodes aren't stored at level 0
+		for _, n := range nodes {
+			says(t, l, n, state.Level)
+		}
+		if level != state.Level {
+			return fmt.Errorf("level %d", level)
+		}
+		return nil
+	})
+}
+
 // TestFeatureLevel: the level is that of the manager that has least, it goes up when
 // the last one has more, and until then nothing of it is in the log.
 func TestFeatureLevel(t *testing.T) {

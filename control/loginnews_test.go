@@ -11,6 +11,7 @@ import (
 func TestLoginChanged(t *testing.T) {
 	nodes := newCluster(t, 3)
 	l := leader(t, nodes)
+	upgrade(t, l, nodes...)
 	f := without(nodes, l)[0]
 	m := f.mgr
 	rings := func(what string, do func() error) {

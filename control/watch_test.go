@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -128,15 +126,7 @@ func TestWatchOfTasks(t *testing.T) {
 // TestWatchOfLists follows volumes, an address and a node in one stream.
 func TestWatchOfLists(t *testing.T) {
 	n, w := withWorker(t)
-	says(t, n, n, state.Level)
-	eventually(t, "the current level", func() error {
-		if level := n.level(); level != state.Level {
-			return fmt.Errorf("level %d", level)
-		}
-		return nil
-	})
-	says(t, n, n, state.Level)
-	says(t, n, w, state.Level)
+	upgrade(t, n, n, w)
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
