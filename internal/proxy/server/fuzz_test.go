@@ -22,6 +22,7 @@ func FuzzRoute(f *testing.F) {
 		f.Add("h.test:80", raw)
 		f.Add("X.w.test.", raw)
 	}
+	f.Add("other.test", "a")
 	var tab table
 	tab.update(&wire.Update{Services: map[string]*wire.Service{"s": {}},
 		Routes: routes("s", "h.test", "h.test/a", "h.test/a/b", "*.w.test", "*.w.test/a", "*.w.test/a/b")})
@@ -31,7 +32,7 @@ func FuzzRoute(f *testing.F) {
 			return
 		}
 		got, err := tab.find(host, "/"+raw)
-		if err != nil {
+		if err != nil || got == nil {
 			return
 		}
 		if !must(path.Match(got.Host, host)) || strings.Count(host, ".") != strings.Count(got.Host, ".") {
