@@ -15,15 +15,16 @@ suite_check() {
 # "make test". End-to-end tests mostly wait, so the other suites run beside them.
 suite_short() {
   scripts/setup vm || return
-  beside suite_scenarios
-  build_e2e && compile compile_units -race || return
-  finish 1
   beside beside_e2e
-  suite_e2e
-  finish
+  in_turn build_e2e && suite_e2e && finish
 }
-
-beside_e2e() { suite_unit && suite_vm || check short false; }
+beside_e2e() {
+  suite_scenarios
+  in_turn true # waits for build_e2e, whose packages the unit tests reuse
+  renice -n 5 -p $BASHPID >/dev/null
+  suite_unit || check unit false
+  suite_vm || check vm false
+}
 
 # --- Checks of the source. Each runs beside the suites that follow, in the time that those leave.
 
@@ -43,15 +44,14 @@ lint() {
 
 suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat check cross install; }
 
-# in_turn COMMAND... runs one check at a time. Side by side they would compile the same packages.
+# in_turn COMMAND... runs one command at a time. Side by side they would compile the same packages.
 in_turn() { { flock 9 && "$@"; } 9>"$work/turn"; }
 
 # --- Tests with agents in the test's process. Go's cache doesn't see the shoal that they start.
 
-suite_scenarios() { plain uncached tests scenarios go_test "$(go list ./integration/... | grep -E '/(scenarios|days)$')" . -skip "$slow_days"; }
+suite_scenarios() { plain uncached tests scenarios go_test "$(go list ./integration/... | grep -E '/(scenarios|days)$')" .; }
 
-suite_days() { want='TestNewDays TestDaysInLab' slow plain tests days go_test ./integration/days "$slow_days" -timeout 3h; }
-slow_days='^Test(NewDays|DaysInLab)$'
+suite_days() { want='TestNewDays TestDaysInLab' slow plain tests days go_test ./integration/days . -timeout 3h; }
 
 # --- Tests on this machine's kernel
 
@@ -189,18 +189,15 @@ tests_calling() {
 }
 
 # --- Tests in QEMU guests, for what this machine's kernel may lack: IPVS, SCTP, WireGuard, NFS and AppArmor.
-# A job is DIRECTORY:TESTS[:SUBTESTS[:FLAG]]. TESTS are names, or nothing for all. SUBTESTS is a pattern.
+# A job is DIRECTORY:TESTS[:SUBTESTS]. TESTS are names, or nothing for all. SUBTESTS is a pattern.
 
 suite_vm() {
   guests vm \
     'integration:TestFirstLight TestPublishedPort' \
     -- \
     'integration:TestEncryptedTraffic' \
-    'vip/ipvs:::-test.short' \
     'vip/nft:TestConformance:^traffic$/^sctp' \
-    'ingress/nft:TestIngress:^ipvs$' \
-    'runtime/volume:TestNFS TestCIFS' \
-    'overlay/vxlan:TestEncrypted'
+    'runtime/volume:TestNFS TestCIFS'
 }
 
 # vm-long:cluster runs the tests of clusters with IPVS, and vm-long:rest the others.
@@ -211,7 +208,8 @@ suite_vm-long() {
       slow guests vm-long \
         'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests' \
         -- \
-        'integration:TestEncryptedNetwork TestCanaryIPVS';;
+        'integration:TestEncryptedNetwork TestCanaryIPVS' \
+        'overlay/vxlan:TestEncrypted';;
     rest)
       slow guests vm-long \
         'integration:TestLimits TestContainersInGuest' \
@@ -265,18 +263,18 @@ guests() {
 
 # guest LABEL JOB... boots one guest, which runs the jobs one after the other.
 guest() {
-  local label=$1 out n=0 job dir names rest
+  local label=$1 out n=0 job dir names subtests
   shift
   out=$(mktemp -d "$work/guest.XXXXXX")
   boot "$@" | awk -v dir="$out" 'BEGIN { n = 1 } /^vm-job [0-9]+$/ { n = $2; next } { print >(dir "/" n) }'
   for job; do
-    IFS=: read -r dir names rest <<<"$job"
+    IFS=: read -r dir names subtests <<<"$job"
     touch "$out/$((++n))" # the guest may have ended before the job
-    want=$names tests "$label" guest_test "./$dir" '' "$out/$n" "$rest"
+    want=$names tests "$label" guest_test "./$dir" '' "$out/$n" "$subtests"
   done
 }
 
-# guest_test DIRECTORY PATTERN OUTPUT SUBTESTS[:FLAG] converts a job's output. With a pattern, it runs those tests in a
+# guest_test DIRECTORY PATTERN OUTPUT SUBTESTS converts a job's output. With a pattern, it runs those tests in a
 # new guest instead.
 guest_test() {
   if [ -z "$2" ]; then cat "$3"; else boot "${1#./}:$2:$4"; fi | go tool test2json -t -p "${1#./}"
@@ -284,12 +282,12 @@ guest_test() {
 
 # boot JOB... prints the output of a guest. Its clock counts instructions, so no test judges this machine's speed or load.
 boot() {
-  local limit=${minutes:-25} script='' n=0 job dir names subtests flag
+  local limit=${minutes:-25} script='' n=0 job dir names subtests
   for job; do
-    IFS=: read -r dir names subtests flag <<<"$job"
+    IFS=: read -r dir names subtests <<<"$job"
     n=$((n + 1))
-    script+=$(printf 'echo; echo vm-job %d; cd %q && %q -test.v=test2json -test.timeout %dm -test.run %q %s; ' $n \
-      "$PWD/$dir" "$work/${dir//\//-}.guest" "$limit" "${names:+^(${names// /|})\$}${subtests:+/$subtests}" "$flag")
+    script+=$(printf 'echo; echo vm-job %d; cd %q && %q -test.v=test2json -test.timeout %dm -test.run %q; ' $n \
+      "$PWD/$dir" "$work/${dir//\//-}.guest" "$limit" "${names:+^(${names// /|})\$}${subtests:+/$subtests}")
   done
   vm/run "${machine[@]}" --steady --timeout $((60 * limit + 60)) -- env SHOAL_TEST_STRICT=1 SHOAL_TEST_VM=1 \
     SHOAL_BIN="$SHOAL_BIN" SHOAL_TEST_LONG="${SHOAL_TEST_LONG:-}" SHOAL_SEED="${SHOAL_SEED:-}" RAPID_SEED="$RAPID_SEED" \

@@ -18,6 +18,7 @@ type allowedSkip struct {
 // allowedSkips lists the skips that don't fail a run as root.
 var allowedSkips = []allowedSkip{
 	{suites: "e2e", tests: "integration ", message: "takes minutes", reason: "slow: runs in make test-long or test-vm-long"},
+	{suites: "scenarios", message: "runs in make test-days", reason: "slow: runs in make test-days"},
 	{suites: "unit", message: "runs in make test-unit-long", reason: "slow: runs in make test-unit-long"},
 	{suites: "e2e", tests: "integration Test(Clients|Compose|Ansible|LikeSwarm|Nerdctl)$", message: "test-clients",
 		reason: "the clients take minutes to build: runs in make test-clients"},
