@@ -88,7 +88,7 @@ compile_units() { go list "$@" -test -export $(unit_packages) >/dev/null; }
 go_test() { go test -json -vet=off -timeout 20m -run "$2" "${@:3}" $1; } # PACKAGES PATTERN [FLAG...]
 
 # Each fuzz target tries new inputs. fuzz:10m gives each ten minutes, and fuzz:500x gives it 500 inputs.
-suite_fuzz() { slow plain fuzz "${1:-5000x}"; }
+suite_fuzz() { slow plain fuzz "${1:-10000x}"; }
 fuzz() {
   local target
   for target in $(git grep --untracked -oE '^func Fuzz\w+' '*_test.go' | sed 's/func //'); do
