@@ -53,6 +53,9 @@ func WriteError(w io.Writer, err error) {
 		fmt.Fprintln(w, "shoal:", text)
 		return
 	}
+	if f, ok := errors.AsType[failures](err); ok {
+		err = errors.Join(f...)
+	}
 	line, err := json.Marshal(map[string]string{"error": text, "code": connect.CodeOf(err).String(), "change": changeOf(err)})
 	if err != nil { // not of three strings
 		line = []byte(err.Error())

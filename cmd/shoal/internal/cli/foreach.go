@@ -2,8 +2,8 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -35,15 +35,29 @@ func (c *Env) ForEach(args []string, do func(string) error) error {
 			}
 		}()
 	}
-	var errs []error
+	var errs failures
 	for i, a := range args {
 		if err := <-results[i]; err != nil {
-			errs = append(errs, errors.New(client.Message(err)))
+			errs = append(errs, err)
 			continue
 		}
 		fmt.Fprintln(c.Out, a)
 	}
-	return errors.Join(errs...)
+	if errs == nil {
+		return nil
+	}
+	return errs
+}
+
+// failures has the errors of a command's arguments. It has no Unwrap, because client.Message would show only one.
+type failures []error
+
+func (f failures) Error() string {
+	lines := make([]string, len(f))
+	for i, err := range f {
+		lines[i] = client.Message(err)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // callsAtOnce is how many calls of one command are under way together.
