@@ -1,9 +1,12 @@
 package script
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os/exec"
+	"strings"
 
 	"github.com/shoalnet/shoal/integration/internal/world"
 )
@@ -12,6 +15,11 @@ import (
 
 // status runs a command and returns its exit status. A command that hangs fails the scenario.
 func (s *scenario) status(argv []string) int {
+	if argv[0] == "look" {
+		_, err := io.WriteString(s.Stdout(), s.look(argv[1:]))
+		s.Check(err)
+		return 0
+	}
 	const timedOut = 124
 	err := s.Exec("timeout", append([]string{"--kill-after=10", fmt.Sprint(world.Patience.Seconds())}, argv...)...)
 	exit, ok := errors.AsType[*exec.ExitError](err)
@@ -43,13 +51,52 @@ func (s *scenario) exits(args []string) {
 // a failed one shows no absence.
 func (s *scenario) await(neg bool, args []string) {
 	re := s.pattern(args[0])
-	s.Check(world.Await(s.ctx, func() error {
-		code := s.status(args[1:])
-		if re.MatchString(s.ReadFile("stdout")) == neg || neg && code != 0 {
+	var last world.Result
+	err := world.Await(s.ctx, func() error {
+		if last = s.try(args[1:]); re.MatchString(last.Stdout) == neg || neg && last.Code != 0 {
 			return fmt.Errorf("waited in vain for %s", world.Patience)
 		}
 		return nil
-	}))
+	})
+	_, _ = io.WriteString(s.Stdout(), last.Stdout)
+	_, _ = io.WriteString(s.Stderr(), last.Stderr)
+	s.Check(err)
+}
+
+// try runs a command without logging it, and without the scenario's variables.
+func (s *scenario) try(argv []string) world.Result {
+	if argv[0] == "look" {
+		return world.Result{Stdout: s.look(argv[1:])}
+	}
+	return s.world.Run(s.ctx, world.Command{Args: argv, Node: s.node, User: s.typist, Dir: s.MkAbs(".")})
+}
+
+// refuses wants a command to fail with an error message, and to leave the services and networks as they are.
+func (s *scenario) refuses(args []string) {
+	before := s.objects()
+	program(args[1])(s, true, args[2:])
+	if stderr := s.ReadFile("stderr"); !s.pattern(args[0]).MatchString(stderr) || strings.Contains(stderr, "goroutine ") {
+		s.Fatalf("no error message with %#q", args[0])
+	}
+	if after := s.objects(); after != before {
+		s.Fatalf("the command has changed\n%sto\n%s", before, after)
+	}
+}
+
+// objects describes the services and networks. It is empty on a node that can't list them.
+func (s *scenario) objects() string {
+	ctx, cancel := context.WithTimeout(s.ctx, world.Patience)
+	defer cancel()
+	var lines []string
+	services, _ := s.node.API.Services(ctx)
+	for _, o := range services {
+		lines = append(lines, fmt.Sprintln(o.Id, o.Spec))
+	}
+	networks, _, _ := s.node.API.Networks(ctx)
+	for _, o := range networks {
+		lines = append(lines, fmt.Sprintln(o.Id, o.Name))
+	}
+	return sorted(lines)
 }
 
 // capture sets a variable to the pattern's last group in the last output, or to the whole match.

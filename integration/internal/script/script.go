@@ -5,22 +5,29 @@ package script
 import (
 	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/integration/internal/world"
+	"github.com/shoalnet/shoal/internal/certpem/certpemtest"
+	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
 // scenario is the state of one running file.
 type scenario struct {
 	*testscript.TestScript
-	ctx   context.Context
-	t     testscript.T
-	world *world.World
-	node  *world.Node // where root types
+	ctx    context.Context
+	t      testscript.T
+	world  *world.World
+	node   *world.Node // where root types
+	typist string      // the user; empty: root
+	marked time.Time
 }
 
 // verb is a command of a scenario. Only those with negated take the prefix "!".
@@ -31,12 +38,13 @@ type verb struct {
 }
 
 var verbs = map[string]verb{
-	"cluster":     {usage: "NODES [MANAGERS]", run: (*scenario).cluster},
+	"cluster":     {usage: "NODES [MANAGERS] [PROBE-FACTOR]", run: (*scenario).cluster},
 	"on":          {usage: "NODE", run: (*scenario).on},
 	"as":          {usage: "USER", run: (*scenario).as},
 	"user":        {usage: "NAME [FLAG...]", run: (*scenario).user},
 	"push":        {usage: "IMAGE BUILD", run: (*scenario).push},
 	"archive":     {usage: "FILE IMAGE BUILD", run: (*scenario).archive},
+	"certificate": {usage: "FILE HOST", run: (*scenario).certificate},
 	"capture":     {usage: "VARIABLE PATTERN", run: (*scenario).capture},
 	"exits":       {usage: "STATUS COMMAND...", run: (*scenario).exits},
 	"await":       {usage: "PATTERN COMMAND...", negated: (*scenario).await},
@@ -48,6 +56,10 @@ var verbs = map[string]verb{
 	"poweroff":    {usage: "NODE", run: (*scenario).powerOff},
 	"stop-agent":  {usage: "NODE", run: (*scenario).stopAgent},
 	"boot":        {usage: "NODE [without-disk]", run: (*scenario).boot},
+	"look":        {usage: "WHAT [ARGUMENT...]", negated: program("look")},
+	"refuses":     {usage: "PATTERN COMMAND...", run: (*scenario).refuses},
+	"mark":        {run: (*scenario).mark},
+	"undisturbed": {run: (*scenario).undisturbed},
 	"backends":    {usage: "SERVICE COUNT", run: (*scenario).backends},
 }
 
@@ -103,8 +115,12 @@ func (s *scenario) named(node string) *world.Node {
 }
 
 func (s *scenario) cluster(args []string) {
-	args = append(args, "1")
-	w, err := world.Simulate(s.ctx, s.number(args[0]), s.number(args[1]))
+	// By default the probes are so slow that a busy process isn't taken for a dead node.
+	args = append(args, []string{"1", "20"}[len(args)-1:]...)
+	public, timers := &sim.Switch{}, gossip.Tuning{}.SlowProbes(s.number(args[2]))
+	w, err := world.Simulate(s.ctx, s.number(args[0]), s.number(args[1]), func(m *sim.Machine) {
+		m.Switch, m.Gossip = public, timers
+	})
 	s.Check(err)
 	s.world = w
 	s.Defer(func() {
@@ -120,6 +136,7 @@ func (s *scenario) cluster(args []string) {
 	for _, n := range w.Nodes {
 		s.Setenv(strings.ToUpper(n.Name), n.Addr.String())
 	}
+	s.Setenv("MACHINES", w.Dir)
 	for build := 1; build <= 3; build++ {
 		s.push([]string{fmt.Sprint("box:", build), fmt.Sprint(build)})
 	}
@@ -132,6 +149,7 @@ func (s *scenario) on(args []string) {
 }
 
 func (s *scenario) as(args []string) {
+	s.typist = args[0]
 	for name, value := range s.world.Env(s.node, args[0]) {
 		s.Setenv(name, value)
 	}
@@ -143,6 +161,10 @@ func (s *scenario) push(args []string) {
 	image, err := s.world.Image(args[1])
 	s.Check(err)
 	s.world.Registry.Push(args[0], image)
+}
+
+func (s *scenario) certificate(args []string) {
+	s.Check(os.WriteFile(s.MkAbs(args[0]), []byte(certpemtest.File(certpemtest.Valid(args[1]))), 0o600))
 }
 
 func (s *scenario) archive(args []string) {

@@ -24,7 +24,7 @@ var worlds atomic.Uint32
 
 // Simulate starts machines whose agents run in this process. The first of them become managers, and the others
 // workers. With no managers, the machines are in no cluster.
-func Simulate(ctx context.Context, nodes, managers int) (_ *World, err error) {
+func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machine)) (_ *World, err error) {
 	w := &World{Registry: &sim.Registry{}, program: []byte("simulated")}
 	if w.Dir, err = os.MkdirTemp(memory, "w"); err != nil {
 		return nil, err
@@ -49,6 +49,9 @@ func Simulate(ctx context.Context, nodes, managers int) (_ *World, err error) {
 			return nil, err
 		}
 		m := &sim.Machine{Name: name, Addr: addr, Dir: w.Dir, Registry: w.Registry, Log: slog.New(slog.NewTextHandler(log, nil))}
+		for _, f := range equip {
+			f(m)
+		}
 		logs = append(logs, log)
 		w.Nodes = append(w.Nodes, &Node{Machine: m, Name: name, Addr: addr, API: client.New(m.Socket()), log: log.Name()})
 		if err := m.Start(); err != nil {

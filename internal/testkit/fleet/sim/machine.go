@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
 	dockerapi "github.com/shoalnet/shoal/docker/api"
+	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress/ingresstest"
 	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
@@ -31,10 +32,16 @@ type Machine struct {
 	Dir      string // shared with the other machines
 	Registry *Registry
 	Log      *slog.Logger
+	// Switch joins the machines' public links. Without one, the machine holds no floating address.
+	Switch *Switch
+	Gossip gossip.Tuning
 
 	node      *fleet.Node // nil: the machine is off
 	programs  *programs
 	images    *images
+	ports     *ingresstest.Fake
+	proxy     *proxy
+	devices   *devices
 	ready     chan struct{} // gets a value when an agent has opened its sockets
 	stopAgent func() error  // nil: no agent runs
 }
@@ -88,8 +95,12 @@ func (m *Machine) equip(cfg *agent.Config) {
 	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
 	m.programs.boot(cfg.Runtime, cfg.Volumes)
 	cfg.Runtime, cfg.Images = m.programs, m.images
-	ports := ingresstest.NewFake()
-	cfg.Ingress, cfg.Overlay = ports, egressLinks{cfg.Overlay, ports}
+	m.ports, m.proxy, m.devices = ingresstest.NewFake(), &proxy{socket: m.DataDir() + "-proxy.sock"}, newDevices(m.Addr, m.Switch)
+	cfg.Ingress, cfg.Overlay = m.ports, egressLinks{cfg.Overlay, m.ports}
+	cfg.Proxy, cfg.Gossip = m.proxy.machine(), m.Gossip
+	if m.Switch != nil {
+		cfg.Addresses.Kernel = m.devices
+	}
 	cfg.DockerSocket, cfg.Docker = m.DockerSocket(), dockerapi.New(client.New(cfg.Socket), cfg.Version, cfg.Log)
 	cfg.DockerFor = agent.DockerServers{
 		Full: func(c *client.Client) http.Handler { return dockerapi.New(c, cfg.Version, cfg.Log) },
@@ -105,6 +116,7 @@ func (m *Machine) StopAgent() error {
 	if m.stopAgent = nil; stop == nil {
 		return nil
 	}
+	defer m.proxy.stop()
 	return stop()
 }
 

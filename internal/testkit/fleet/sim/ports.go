@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 
+	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/ingress/ingresstest"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
@@ -27,4 +28,14 @@ func (e egressLinks) Apply(ctx context.Context, rop reconcile.Op) error {
 		}
 	}
 	return e.Dataplane.Apply(ctx, rop)
+}
+
+// Ports returns the ports that the machine publishes.
+func (m *Machine) Ports() (out []ingress.Port) {
+	for _, o := range m.ports.Dump().All() {
+		if p, ok := o.(ingress.Port); ok {
+			out = append(out, p)
+		}
+	}
+	return out
 }

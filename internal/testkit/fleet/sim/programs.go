@@ -29,12 +29,14 @@ type programs struct {
 
 	mu    sync.Mutex
 	tasks map[string]*task
+	runs  []*Run
 }
 
 type task struct {
 	runtime.Task
 	status runtime.Status
 	output *output
+	run    *Run
 	ended  chan struct{}
 
 	// These are set by Start.
@@ -106,7 +108,7 @@ func (p *programs) Create(ctx context.Context, rt runtime.Task) (runtime.Sandbox
 	if err != nil {
 		return box, err
 	}
-	t := &task{Task: rt, output: &output{}, ended: make(chan struct{})}
+	t := &task{Task: rt, output: &output{}, run: &Run{Task: rt.Name}, ended: make(chan struct{})}
 	t.status = runtime.Status{ID: rt.ID, Name: rt.Name, State: runtime.Created, Sandbox: box, Data: rt.Data}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,6 +139,8 @@ func (p *programs) Start(ctx context.Context, id string) error {
 		t.process, t.terminate, t.kill = process, terminate, kill
 		t.status.State, t.status.PID = runtime.Running, os.Getpid()
 		t.status.Begin()
+		t.run.Build, t.run.Started = process.Env["BUILD"], time.Now()
+		p.runs = append(p.runs, t.run)
 	})
 	go func() { // Stop waits for it
 		code := process.Run(alive, slices.Concat(t.Spec.Entrypoint, t.Spec.Command))
@@ -147,6 +151,7 @@ func (p *programs) Start(ctx context.Context, id string) error {
 
 func (t *task) exit(code int) {
 	t.status.State, t.status.ExitCode, t.status.ExitedAt = runtime.Exited, code, time.Now()
+	t.run.Ended = t.status.ExitedAt
 	close(t.ended)
 }
 
@@ -250,7 +255,7 @@ func (p *programs) Listening(_ context.Context, id string, _ bool) (s runtime.So
 }
 
 // DNSSockets returns new sockets each time, because an agent closes them when it ends.
-func (p *programs) DNSSockets(context.Context, string) (net.PacketConn, net.Listener, error) {
+func (p *programs) DNSSockets(_ context.Context, id string) (net.PacketConn, net.Listener, error) {
 	udp, err := net.ListenPacket("udp", "127.0.0.11:0")
 	if err != nil {
 		return nil, nil, err
@@ -259,6 +264,7 @@ func (p *programs) DNSSockets(context.Context, string) (net.PacketConn, net.List
 	if err != nil {
 		return nil, nil, errors.Join(err, udp.Close())
 	}
+	p.change(id, func(t *task) { t.run.NameServer = udp.LocalAddr().String() })
 	return udp, tcp, nil
 }
 
