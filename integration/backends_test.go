@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/lab"
 )
 
 func contains(got, want string) error {
@@ -55,15 +54,9 @@ func (c container) serve() (stop func()) {
 	return stop
 }
 
-// TestAttachedBackends: containers on a manager and on a worker are a service's backends while
+// testAttachedBackends: containers on a manager and on a worker are a service's backends while
 // they listen, with the service's ports and rules.
-func TestAttachedBackends(t *testing.T) {
-	t.Cleanup(func() { // after the lab is down
-		if left, _ := nl.List("shoal-" + labName("back") + "-"); len(left) > 0 {
-			t.Errorf("the lab has left namespaces: %v", left)
-		}
-	})
-	s := own(t, "back", lab.Options{Nodes: 2, Managers: 1})
+func testAttachedBackends(t *testing.T, s site) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -8,16 +8,12 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
 // A secret is in the tasks that were given it, in memory, and nowhere else: not on a
 // worker's disk, not in another's answer; it is rotated by an update, and can't be
 // removed while it is used.
-func TestSecretsAndConfigs(t *testing.T) {
-	t.Parallel()
-	s := own(t, "sec", withRaceDetector(t, lab.Options{Nodes: 2, Managers: 1}))
+func testSecretsAndConfigs(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	const one, two = "correct-horse-battery", "staple-two"
 	put := func(kind, name, data string) {

@@ -106,11 +106,9 @@ func (s site) containersLeft() error {
 	return nil
 }
 
-// TestContainers: services and tasks from images, as users of Docker type them.
-func TestContainers(t *testing.T) {
-	t.Parallel()
+// testContainers: services and tasks from images, as users of Docker type them.
+func testContainers(t *testing.T, s site) {
 	busybox := needContainers(t)
-	s := own(t, "ct", lab.Options{Nodes: 2, Containers: true})
 	web := build(t, "amd64", map[string]string{"whoami": bin + "/whoami", "bin/busybox": busybox, "bin/sh": busybox},
 		map[string]any{"Entrypoint": []string{"/whoami"}, "Env": []string{"A=image", "B=image"}, "WorkingDir": "/tmp", "Volumes": map[string]any{"/data": map[string]any{}}, "StopSignal": "SIGTERM"}).archive(t, "web:1")
 	for _, n := range []string{"node1", "node2"} {

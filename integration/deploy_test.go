@@ -21,9 +21,13 @@ type stackFile struct {
 
 // stackLab makes a lab of a manager and a worker, which both have the image box:1.
 func stackLab(t *testing.T, name string, o lab.Options) site {
-	busybox := needContainers(t)
+	needContainers(t)
 	o.Nodes, o.Managers, o.Containers = 2, 1, true
-	s := own(t, name, o)
+	return withStackImage(t, own(t, name, o))
+}
+
+func withStackImage(t *testing.T, s site) site {
+	busybox := needContainers(t)
 	image := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox}, map[string]any{"StopSignal": "SIGKILL"}).archive(t, "box:1")
 	for _, n := range s.Nodes() {
 		s.ok("node1", "shoal image load -i %s --node %s", image, n.Name)
@@ -125,10 +129,9 @@ func (f stackFile) reads(service, path, want string) {
 	}
 }
 
-// TestDeploy: a deploy does what the file says, or nothing.
-func TestDeploy(t *testing.T) {
-	t.Parallel()
-	s := stackLab(t, "dp", lab.Options{})
+// testDeploy: a deploy does what the file says, or nothing.
+func testDeploy(t *testing.T, s site) {
+	withStackImage(t, s)
 	s.inStack("refusals", deployRefusals)
 	s.inStack("ports", deployPorts)
 	s.inStack("status", deployStatus)
@@ -319,11 +322,10 @@ services:
 	logged("db migrate1 app1 migrate2 app2 migrate3 app3 migrate4 app4")
 }
 
-// TestStackRemovalWhileNodeIsDown: the stack is removed and deployed again, with the same subnet,
+// testStackRemovalWhileNodeIsDown: the stack is removed and deployed again, with the same subnet,
 // while a node that is cut off still runs one of its tasks.
-func TestStackRemovalWhileNodeIsDown(t *testing.T) {
-	t.Parallel()
-	f := stackFile{stackLab(t, "dn", lab.Options{}), "st", t.TempDir()}
+func testStackRemovalWhileNodeIsDown(t *testing.T, s site) {
+	f := stackFile{withStackImage(t, s), "st", t.TempDir()}
 	f.write(`services: {web: {<<: *web, ports: ["8080:80"], secrets: [pw], deploy: {<<: *quick, replicas: 2}}}
 networks: {default: {ipam: {config: [{subnet: 10.88.0.0/24}]}}}
 secrets: {pw: {file: %s}}`, f.file("pw", "x"))
@@ -358,11 +360,9 @@ secrets: {pw: {file: %s}}`, f.file("pw", "x"))
 	f.eventually(slow(20*time.Second), f.containersLeft)
 }
 
-// TestDeployKeepsTasks: neither a new registry login nor a registry that is down replaces tasks.
-func TestDeployKeepsTasks(t *testing.T) {
-	t.Parallel()
+// testDeployKeepsTasks: neither a new registry login nor a registry that is down replaces tasks.
+func testDeployKeepsTasks(t *testing.T, r *registry) {
 	needContainers(t, "docker")
-	r := withRegistry(t, "dr", lab.Options{Nodes: 2, Managers: 1})
 	r.push(web(t, "amd64", "1"), "web", "1")
 	f := stackFile{r.site, "st", t.TempDir()}
 	file := f.file("stack.yml", fmt.Sprintf(`version: "3.8"
@@ -392,12 +392,10 @@ services: {web: {image: "%s/web:1", deploy: {update_config: {monitor: 100ms}, pl
 	}
 }
 
-// TestOldCopyOfATag: without its registry, a tag means a manager's copy. A service takes that copy only if
+// testOldCopyOfATag: without its registry, a tag means a manager's copy. A service takes that copy only if
 // it was loaded, or was pulled after the service got its image.
-func TestOldCopyOfATag(t *testing.T) {
-	t.Parallel()
+func testOldCopyOfATag(t *testing.T, r *registry) {
 	needContainers(t, "docker")
-	r := withRegistry(t, "oc", lab.Options{Nodes: 2, Managers: 1})
 	f, image := stackFile{r.site, "st", t.TempDir()}, plain+"/web:latest"
 	file := f.file("stack.yml", fmt.Sprintf(`version: "3.8"
 services: {web: {image: "%s", deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname == node2]}}}}`, image))

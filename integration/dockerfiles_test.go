@@ -30,12 +30,10 @@ func dockerAt(t *testing.T, s *lab.Lab, node int) func(args ...string) (string, 
 	}
 }
 
-// TestDockerContainers: containers are paused, limited, compared with their image, exported
+// testDockerContainers: containers are paused, limited, compared with their image, exported
 // and made images of by docker's own command.
-func TestDockerContainers(t *testing.T) {
-	t.Parallel()
+func testDockerContainers(t *testing.T, s site) {
 	busybox := needContainers(t, "docker")
-	s := own(t, "df", lab.Options{Nodes: 1, Containers: true})
 	web := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox}, map[string]any{"Cmd": []string{"/bin/sh", "-c", "while :; do busybox date +%s%N >/tmp/now; busybox sleep 0.05; done"}, "Env": []string{"OF=image"}})
 	s.ok("node1", "shoal image load -i %s", web.archive(t, "web:1"))
 	typed := dockerAt(t, s.Lab, 0)
@@ -122,11 +120,9 @@ func TestDockerContainers(t *testing.T) {
 	}
 }
 
-// TestDockerImages: docker's own command pulls and pushes images, and shows each layer.
-func TestDockerImages(t *testing.T) {
-	t.Parallel()
+// testDockerImages: docker's own command pulls and pushes images, and shows each layer.
+func testDockerImages(t *testing.T, s *registry) {
 	busybox := needContainers(t, "docker")
-	s := withRegistry(t, "di", lab.Options{Nodes: 2, Managers: 1})
 	web := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox}, map[string]any{"Cmd": []string{"/bin/busybox", "cat", "/data/seed"}})
 	s.push(web, "web", "1")
 	typed := dockerAt(t, s.Lab, 0)
@@ -175,12 +171,10 @@ func TestDockerImages(t *testing.T) {
 	}
 }
 
-// TestDockerSocketInTask: a container that has Docker's socket still reaches the API when the
+// testDockerSocketInTask: a container that has Docker's socket still reaches the API when the
 // agent was started again.
-func TestDockerSocketInTask(t *testing.T) {
-	t.Parallel()
+func testDockerSocketInTask(t *testing.T, s site) {
 	busybox := needContainers(t, "docker")
-	s := own(t, "ds", lab.Options{Nodes: 1, Containers: true})
 	web := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox}, map[string]any{"Cmd": []string{"/bin/busybox", "sleep", "1000"}})
 	s.ok("node1", "shoal image load -i %s", web.archive(t, "web:1"))
 	typed := dockerAt(t, s.Lab, 0)

@@ -8,15 +8,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestDoctor makes faults on a manager and a worker. The first line of 'shoal doctor' has to
+// testDoctor makes faults on a manager and a worker. The first line of 'shoal doctor' has to
 // name the cause, and the command in it has to mend it.
-func TestDoctor(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itdoc", withRaceDetector(t, lab.Options{Nodes: 2}))
+func testDoctor(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create -q --name web --mode global --network app -- %s/whoami", bin)
 	first := func(node, want string) string {
@@ -61,12 +57,10 @@ func TestDoctor(t *testing.T) {
 	well()
 }
 
-// TestCopiedDisk starts machines with a copy of another's data directory, as cloned virtual
+// testCopiedDisk starts machines with a copy of another's data directory, as cloned virtual
 // machines have it. A copy of a node is refused without harm to that node, and can join as another
 // one. A copy from before the join is no problem.
-func TestCopiedDisk(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itcopy", lab.Options{Nodes: 3, Managers: 1})
+func testCopiedDisk(t *testing.T, s site) {
 	join := func(node string) {
 		t.Helper()
 		s.ok(node, "shoal join --token %s %s", strings.TrimSpace(s.ok("node1", "shoal token show -q worker")), s.addrOf("node1"))

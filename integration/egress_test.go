@@ -81,9 +81,10 @@ func (p *partner) hears(path, from string) {
 	})
 }
 
-// egressLab has the address public on node2, and a service that calls the partner with it from node3.
-func egressLab(t *testing.T, name string) (site, *partner) {
-	s := own(t, name, lab.Options{Nodes: 3, Managers: 1, IP: lab.Dual, AgentArgs: []string{"--fast-path=auto"}})
+var egressLab = lab.Options{Nodes: 3, Managers: 1, IP: lab.Dual, AgentArgs: []string{"--fast-path=auto"}}
+
+// withEgress starts the service mail on node3. It calls the partner from an address that node2 holds.
+func (s site) withEgress() *partner {
 	p := s.partner()
 	s.ok("node1", "shoal net create --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal address create public %s %s", egressAddr, egressAddr6)
@@ -91,13 +92,12 @@ func egressLab(t *testing.T, name string) (site, *partner) {
 	s.ok("node1", "shoal svc create -q --name mail --network app --egress public --constraint node.hostname==node3 "+
 		"--stop-grace-period 1s -- "+caller, outsideAddr, partnerPort, "mail")
 	p.hears("/mail", egressAddr)
-	return s, p
+	return p
 }
 
-// TestEgress: ports answer at a floating address, a service's connections come from it, and trace follows both.
-func TestEgress(t *testing.T) {
-	t.Parallel()
-	s, p := egressLab(t, "itegr")
+// testEgress: ports answer at a floating address, a service's connections come from it, and trace follows both.
+func testEgress(t *testing.T, s site) {
+	p := s.withEgress()
 	s.whoami("web", 2, "--network app -p public:8080:80")
 	for url, client := range map[string]string{egressAddr: outsideAddr, "[" + egressAddr6 + "]": "fd00:172:30::fe"} {
 		l := s.outsideLoad("-n", "20", "http://"+url+":8080/")
@@ -161,7 +161,8 @@ func (c stream) get() error {
 // TestEgressUnderFaults: a move keeps connections, a death resets idle ones, and the partner never sees another source.
 func TestEgressUnderFaults(t *testing.T) {
 	long(t)
-	s, p := egressLab(t, "itegf")
+	s := own(t, "itegf", egressLab)
+	p := s.withEgress()
 	s.whoami("web", 1, "--network app -p 8080:80 --constraint node.hostname==node1")
 	outside := s.underlayNetns()
 	connect := func() []stream {

@@ -68,14 +68,12 @@ func TestDevicesAreReadyForTheFastPath(t *testing.T) {
 	}
 }
 
-// TestHostBypass: agents set the bypass up, also after a restart; trace and flows know its
+// testHostBypass: agents set the bypass up, also after a restart; trace and flows know its
 // connections; and a service's rules end it.
-func TestHostBypass(t *testing.T) {
+func testHostBypass(t *testing.T, s site) {
 	if !tc.CanBypass() {
 		t.Skip("the kernel has no host bypass")
 	}
-	t.Parallel()
-	s := own(t, "byp", lab.Options{Nodes: 2})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --constraint node.name==node2")
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")

@@ -101,10 +101,8 @@ func TestFirewallAdvice(t *testing.T) {
 	}
 }
 
-// TestPortAdvice: where a rule drops the control port, doctor's command opens it to the nodes only.
-func TestPortAdvice(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itpadv", lab.Options{Nodes: 2})
+// testPortAdvice: where a rule drops the control port, doctor's command opens it to the nodes only.
+func testPortAdvice(t *testing.T, s site) {
 	for _, c := range []struct{ rules, undo string }{
 		{`nft "add table inet fw; add chain inet fw in { type filter hook input priority 0; }; add rule inet fw in tcp dport 2377 reject"`, "nft delete table inet fw"},
 		{"iptables-nft -A INPUT -p tcp --dport 22 -j ACCEPT; iptables-nft -A INPUT -p tcp --dport 2377 -j DROP", "iptables-nft -F"},

@@ -25,9 +25,14 @@ func holderLab(t *testing.T, name string, o lab.Options) site {
 	t.Helper()
 	o.IP = lab.Dual
 	s := own(t, name, o)
+	s.publishOnEachNode()
+	return s
+}
+
+func (s site) publishOnEachNode() {
+	s.Helper()
 	s.ok("node1", "shoal net create --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal svc create --name web --mode global --network app --publish 8080:80 -- %s/whoami", bin)
-	return s
 }
 
 // outsideOK runs a shell script in the namespace of the lab's switch and router.
@@ -111,11 +116,10 @@ func (s site) doctorNames(node, text string) {
 	})
 }
 
-// TestAddressOutlivesItsHolder moves an address, kills its holder's agent, and then its holder, which is the only
+// testAddressOutlivesItsHolder moves an address, kills its holder's agent, and then its holder, which is the only
 // manager.
-func TestAddressOutlivesItsHolder(t *testing.T) {
-	t.Parallel()
-	s := holderLab(t, "holder", lab.Options{Managers: 1})
+func testAddressOutlivesItsHolder(t *testing.T, s site) {
+	s.publishOnEachNode()
 	s.ok("node1", "shoal address create public %s %s", held4, held6)
 	v := s.visit(heldPort4, heldPort6)
 	s.ok("node1", "shoal address move public node2")

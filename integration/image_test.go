@@ -33,12 +33,10 @@ func pack(t *testing.T, arch, busybox, name string, config map[string]any, files
 	return anImage{i}.archive(t, name)
 }
 
-// TestWhatImagesSay: what an image, or the command line, says of a task is followed as
+// testWhatImagesSay: what an image, or the command line, says of a task is followed as
 // Docker follows it.
-func TestWhatImagesSay(t *testing.T) {
-	t.Parallel()
+func testWhatImagesSay(t *testing.T, s site) {
 	busybox := needContainers(t)
-	s := own(t, "img", lab.Options{Nodes: 1, Containers: true})
 	env := []string{"PATH=/bin"}
 
 	// One that names no platform, with a shell that only it has, and systemd's stop signal.

@@ -3,14 +3,10 @@ package integration
 import (
 	"strings"
 	"testing"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestImagesWithoutRegistry: an image that was loaded into one node runs on all.
-func TestImagesWithoutRegistry(t *testing.T) {
-	t.Parallel()
-	s := own(t, "lend", lab.Options{Nodes: 3, Managers: 1, Containers: true})
+// testImagesWithoutRegistry: an image that was loaded into one node runs on all.
+func testImagesWithoutRegistry(t *testing.T, s site) {
 	one, two := web(t, "amd64", "one").archive(t, "localhost:5000/web:1"), web(t, "amd64", "two").archive(t, "localhost:5000/web:1")
 	s.ok("node1", "shoal image load -i %s", one)
 	s.ok("node1", "shoal net create app")

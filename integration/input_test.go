@@ -110,9 +110,7 @@ func (s site) agentFailsWith(env []string, want string, args ...string) {
 	}
 }
 
-func TestAgentRefuses(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itagentin", lab.Options{Nodes: 2, NoInit: true})
+func testAgentRefuses(t *testing.T, s site) {
 	socket := s.Nodes()[0].Socket
 	// A second agent on the same state.
 	s.agentFails("data", "--data-dir", filepath.Join(s.Nodes()[0].Dir, "data"))

@@ -9,8 +9,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
 const journalSocket = "/run/systemd/journal/socket"
@@ -36,11 +34,9 @@ func (s site) withJournald() *os.Process {
 	return p
 }
 
-// TestLogDrivers: the real daemons get a task's lines, and a daemon that stands still holds up no task.
-func TestLogDrivers(t *testing.T) {
-	t.Parallel()
+// testLogDrivers: the real daemons get a task's lines, and a daemon that stands still holds up no task.
+func testLogDrivers(t *testing.T, s site) {
 	needContainers(t, "rsyslogd", "journalctl")
-	s := own(t, "log", lab.Options{Nodes: 1, Containers: true})
 	s.loadBox("node1")
 	d := s.dockerCLI("node1")
 	const (

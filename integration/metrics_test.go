@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
 // promtool runs Prometheus' own checker; a machine without it fails a strict run.
@@ -33,13 +31,11 @@ func promtool(t *testing.T, stdin string, args ...string) string {
 	return string(out)
 }
 
-// TestMetrics: Debian's Prometheus scrapes the nodes of a lab, has what happened
+// testMetrics: Debian's Prometheus scrapes the nodes of a lab, has what happened
 // there, and every metric that the board and the alerts ask for exists.
-func TestMetrics(t *testing.T) {
-	t.Parallel()
+func testMetrics(t *testing.T, s site) {
 	promtool(t, "", "check", "config", "prometheus.yml")
 	promtool(t, "", "test", "rules", "alerts_test.yml")
-	s := own(t, "met", withRaceDetector(t, lab.Options{AgentArgs: []string{"--metrics-addr", ":9947"}}))
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create -q --name web --replicas 3 --network app -- %s", filepath.Join(bin, "whoami"))
 	dir := t.TempDir()

@@ -11,15 +11,11 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestSessionsOutlastAgent: an agent that is killed and started anew, or stalls, ends
+// testSessionsOutlastAgent: an agent that is killed and started anew, or stalls, ends
 // no session that can go on, costs no line and doubles none.
-func TestSessionsOutlastAgent(t *testing.T) {
-	t.Parallel()
-	s := own(t, "outlast", lab.Options{Nodes: 2, Managers: 1})
+func testSessionsOutlastAgent(t *testing.T, s site) {
 	count := func(n, code int) []string {
 		return []string{"sh", "-c", fmt.Sprintf("i=0; while [ $i -lt %d ]; do i=$((i+1)); echo $i; sleep 0.1; done; exit %d", n, code)}
 	}

@@ -110,10 +110,9 @@ func (s site) beyond(args ...string) {
 	s.Cleanup(func() { _ = cmd.Process.Signal(os.Interrupt); _ = cmd.Wait() })
 }
 
-// TestOwnNetwork: a task that may change its network namespace owns it.
-func TestOwnNetwork(t *testing.T) {
-	t.Parallel()
-	s := ownNetworkLab(t, "on")
+// testOwnNetwork: a task that may change its network namespace owns it.
+func testOwnNetwork(t *testing.T, s site) {
+	forOwnNetworks(t, s)
 	s.subtest("damage", site.damaged)
 	s.subtest("replica", site.ownReplica)
 	s.subtest("isolation", site.privilegedIsIsolated)
@@ -124,16 +123,15 @@ func TestOwnNetwork(t *testing.T) {
 func TestOwnNetworkPrograms(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := ownNetworkLab(t, "onp")
+	s := forOwnNetworks(t, own(t, "onp", lab.Options{Nodes: 2, Managers: 1, Containers: true}))
 	s.subtest("openvpn", site.openVPN)
 	s.subtest("wireguard", site.wireGuard)
 	s.subtest("docker", site.dockerInside)
 	s.subtest("redirect", site.redirected)
 }
 
-func ownNetworkLab(t *testing.T, name string) site {
+func forOwnNetworks(t *testing.T, s site) site {
 	needContainers(t, "openvpn", "wireguard-go", "wg-quick", "iptables-nft", "iptables-legacy", "dockerd")
-	s := own(t, name, lab.Options{Nodes: 2, Managers: 1, Containers: true})
 	s.ok("node1", "shoal image load -i %s", debian(t).archive(t, "debian:1"))
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create other")

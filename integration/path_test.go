@@ -19,12 +19,10 @@ func (s site) switchRun(args ...string) {
 	}
 }
 
-// TestAPathThatIsDead: of two nodes only what VXLAN carries is lost, in one direction.
+// testAPathThatIsDead: of two nodes only what VXLAN carries is lost, in one direction.
 // Both live, by all else. Requests go where they can, and doctor names the two; and
 // so it is when one of them has a smaller MTU.
-func TestAPathThatIsDead(t *testing.T) {
-	t.Parallel()
-	s := own(t, "pa", labOptions())
+func testAPathThatIsDead(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app -p 8080:80")
 	s.whoami("far", 1, "--network app --constraint node.name==node2")

@@ -7,16 +7,13 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestPublicImages types what the documentation of well-known images says, with images that
+// testPublicImages types what the documentation of well-known images says, with images that
 // are built like these: an entrypoint that gives the volume to a user and becomes it, as
 // databases have, and an image with a user of its own, as Grafana and HAProxy are.
-func TestPublicImages(t *testing.T) {
-	t.Parallel()
+func testPublicImages(t *testing.T, s site) {
 	busybox := needContainers(t)
-	s := own(t, "pub", lab.Options{Nodes: 1, Containers: true})
 	files := []imagefile.File{{Name: "data", Mode: 0o777},
 		{Name: "etc/passwd", Mode: 0o644, Data: []byte("root:x:0:0:root:/root:/bin/sh\napp:x:999:999::/:/bin/sh\n")},
 		script("bin/entry", `#!/bin/sh

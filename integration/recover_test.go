@@ -2,23 +2,18 @@ package integration
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestForceNewCluster: two of three managers are lost. Services serve; the one that
+// testForceNewCluster: two of three managers are lost. Services serve; the one that
 // is left makes the cluster anew, the worker follows it, and the lost ones are out,
 // also when both of them come back, which is a majority of what they know.
-func TestForceNewCluster(t *testing.T) {
-	t.Parallel()
-	s := own(t, "anew", lab.Options{Nodes: 4, Managers: 3})
+func testForceNewCluster(t *testing.T, s site) {
 	s.fails("node4", "is a worker", "shoal init --force-new-cluster")
 	s.fails("node2", "the cluster has a leader", "shoal init --force-new-cluster")
 	s.fails("node2", "can't be used with --force-new-cluster", "shoal init --force-new-cluster --autolock")
@@ -111,11 +106,9 @@ func TestForceNewCluster(t *testing.T) {
 	})
 }
 
-// TestSnapshot: the only manager loses its disk. From a snapshot its machine makes
+// testSnapshot: the only manager loses its disk. From a snapshot its machine makes
 // the cluster again, the worker follows, and what ran runs on.
-func TestSnapshot(t *testing.T) {
-	t.Parallel()
-	s := own(t, "snap", lab.Options{Nodes: 3, Managers: 1})
+func testSnapshot(t *testing.T, s site) {
 	file := filepath.Join(t.TempDir(), "cluster.snap")
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --constraint node.name==node2")
@@ -192,41 +185,4 @@ func TestSnapshot(t *testing.T) {
 	s.ok("node1", "shoal svc scale web=2")
 	s.ok("node3", "shoal leave")
 	s.ok("node3", "shoal join --token %s 172.30.0.1", s.ok("node1", "shoal token show -q manager"))
-}
-
-// TestPromoteVotes: what promote has returned of counts: the manager of before may end
-// at once.
-func TestPromoteVotes(t *testing.T) {
-	t.Parallel()
-	s := own(t, "prom", lab.Options{Nodes: 4, Managers: 1})
-	if err := s.KillAgent("node4"); err != nil {
-		t.Fatal(err)
-	}
-	s.eventually(slow(30*time.Second), func() error {
-		if out := s.ok("node1", "shoal node ls -f name=node4 --format {{.Status}}"); out != "down" {
-			return fmt.Errorf("node4 is %s", out)
-		}
-		return nil
-	})
-	s.fails("node1", "node node4 will become a manager when it is back", "shoal node promote node4")
-	s.ok("node1", "shoal node demote node4")
-	if out := s.ok("node1", "shoal node promote node2 node3"); out != "node2\nnode3" {
-		t.Errorf("promote prints %q", out)
-	}
-	// There and back is nothing that a person must act on.
-	s.ok("node1", "shoal node demote node3")
-	s.eventually(slow(20*time.Second), func() error {
-		if _, err := os.Stat(filepath.Join(s.dataDir("node3"), "raft")); !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("node3 has its managers' log still: %v", err)
-		}
-		return nil
-	})
-	s.ok("node1", "shoal node promote node3")
-	if b, err := os.ReadFile(filepath.Join(filepath.Dir(s.dataDir("node3")), "agent.log")); err != nil || strings.Contains(string(b), "level=ERROR") || !strings.Contains(string(b), "removed its Raft log when it became a worker") {
-		t.Errorf("the log of node3: %v\n%s", err, b)
-	}
-	if err := s.KillAgent("node1"); err != nil {
-		t.Fatal(err)
-	}
-	s.ok("node2", "shoal net create after") // waits for a leader by itself
 }

@@ -64,8 +64,14 @@ const (
 // withRegistry makes a lab whose nodes may use its registries.
 func withRegistry(t *testing.T, name string, o lab.Options) *registry {
 	t.Helper()
-	needContainers(t, "docker-registry")
 	dir := t.TempDir()
+	return startRegistry(t, own(t, name, trustRegistry(t, dir, o)), dir)
+}
+
+// trustRegistry writes the registries' keys and logins to dir, and returns the options of a lab that trusts them.
+func trustRegistry(t *testing.T, dir string, o lab.Options) lab.Options {
+	t.Helper()
+	needContainers(t, "docker-registry")
 	key, cert := filepath.Join(dir, "key.pem"), filepath.Join(dir, "cert.pem")
 	selfSigned(t, key, cert)
 	certs := filepath.Join(dir, "certs.d", safe)
@@ -88,18 +94,24 @@ func withRegistry(t *testing.T, name string, o lab.Options) *registry {
 	}
 	o.Containers = true
 	o.AgentArgs = append(o.AgentArgs, "--registry-config", filepath.Join(dir, "certs.d"), "--insecure-registry", plain, "--insecure-registry", bad, "--insecure-registry", dead)
-	s := own(t, name, o)
+	return o
+}
+
+// startRegistry runs empty registries with the files of trustRegistry, until the test ends.
+func startRegistry(t *testing.T, s site, dir string) *registry {
+	t.Helper()
+	key, cert, content := filepath.Join(dir, "key.pem"), filepath.Join(dir, "cert.pem"), t.TempDir()
 	ns := "shoal-" + s.Name + "-underlay"
 	r := &registry{site: s, http: &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return nl.Dial(ctx, ns, "tcp", netip.MustParseAddrPort(addr))
 	}}}}
-	if _, err := s.client("ip", "addr", "add", strings.TrimSuffix(other, ":5443")+"/24", "dev", "br0"); err != nil {
+	if _, err := s.client("ip", "addr", "replace", strings.TrimSuffix(other, ":5443")+"/24", "dev", "br0"); err != nil {
 		t.Fatal(err)
 	}
 	for addr, more := range map[string]string{plain: "", safe: fmt.Sprintf("  tls: {certificate: %q, key: %q}\nauth: {htpasswd: {realm: test, path: %q}}\n", cert, key, filepath.Join(dir, "htpasswd"))} {
 		_, port, _ := net.SplitHostPort(addr)
 		conf := filepath.Join(dir, port+".yml")
-		text := fmt.Sprintf("version: 0.1\nlog: {level: error, accesslog: {disabled: true}}\nstorage: {filesystem: {rootdirectory: %q}}\nhttp:\n  addr: %s\n%s", filepath.Join(dir, "content"), ":"+port, more)
+		text := fmt.Sprintf("version: 0.1\nlog: {level: error, accesslog: {disabled: true}}\nstorage: {filesystem: {rootdirectory: %q}}\nhttp:\n  addr: %s\n%s", content, ":"+port, more)
 		if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -339,11 +351,9 @@ func (s site) versions(service string, n int) map[string]int {
 	return out
 }
 
-// TestRegistries: images from registries of each kind, by their digest, and with the
+// testRegistries: images from registries of each kind, by their digest, and with the
 // user's login.
-func TestRegistries(t *testing.T) {
-	t.Parallel()
-	r := withRegistry(t, "reg", lab.Options{Nodes: 2, Managers: 1, AgentArgs: []string{"--registry-mirror", "http://" + dead, "--registry-mirror", "http://" + plain}})
+func testRegistries(t *testing.T, r *registry) {
 	one, two := web(t, "amd64", "one"), web(t, "amd64", "two")
 	r.push(one, "web", "1")
 	r.push(one, "library/mirrored", "latest")

@@ -102,9 +102,8 @@ func (s site) wantIn(what, text string, wants ...string) {
 	}
 }
 
-// TestRouteCertificates serves certificates of the cluster's CA, of a secret, and of an ACME directory.
-func TestRouteCertificates(t *testing.T) {
-	s := own(t, "routecerts", lab.Options{Nodes: 3, Managers: 1})
+// testRouteCertificates serves certificates of the cluster's CA, of a secret, and of an ACME directory.
+func testRouteCertificates(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("shop", 1, "--network app --route Shop.Example.com.:80 --route *.bücher.de:80")
 	ca := s.ok("node1", "shoal route ca")

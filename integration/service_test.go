@@ -258,11 +258,9 @@ func TestLogsAreKept(t *testing.T) {
 	})
 }
 
-// TestANodeDiesAndComesBack: its replicas are replaced, nothing is sent to them
+// testANodeDiesAndComesBack: its replicas are replaced, nothing is sent to them
 // any more, and when it is back nothing of them runs there.
-func TestANodeDiesAndComesBack(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itnode", labOptions())
+func testANodeDiesAndComesBack(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 10000")
@@ -653,11 +651,9 @@ func missing(a, b string) (out []string) {
 	return out
 }
 
-// TestPartition: each side keeps serving what it has, and both are one again
+// testPartition: each side keeps serving what it has, and both are one again
 // after it heals.
-func TestPartition(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itpart", withRaceDetector(t, labOptions()))
+func testPartition(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
 	s.clients("app")
@@ -716,9 +712,7 @@ func (s site) leader() string {
 	return ""
 }
 
-func TestALeaderDies(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itlead", withRaceDetector(t, labOptions()))
+func testALeaderDies(t *testing.T, s site) {
 	s.whoami("web", 2, "")
 	leader := s.leader()
 	if err := s.Kill(t.Context(), leader); err != nil {
@@ -737,10 +731,8 @@ func TestALeaderDies(t *testing.T) {
 	s.ok(other, "shoal svc create --name late --replicas 2 --network late -- %s/whoami", bin)
 }
 
-// TestLeave: a node that leaves keeps nothing of ours, and what was there before.
-func TestLeave(t *testing.T) {
-	t.Parallel()
-	s := own(t, "itleave", withRaceDetector(t, labOptions()))
+// testLeave: a node that leaves keeps nothing of ours, and what was there before.
+func testLeave(t *testing.T, s site) {
 	s.ok("node3", "ip link add keep0 type veth peer name keep1")
 	s.ok("node3", "nft add table ip keep")
 	before := s.ok("node3", "ip -o link") + s.ok("node3", "nft list ruleset")

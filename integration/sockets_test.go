@@ -15,14 +15,11 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestBalancingInSockets: a task's connections have their replica from the start. They outlast their
+// testBalancingInSockets: a task's connections have their replica from the start. They outlast their
 // agent and the network's first rules, and are reset when their replica's node dies.
-func TestBalancingInSockets(t *testing.T) {
-	t.Parallel()
-	s := own(t, "sock", lab.Options{Nodes: 3, Managers: 1})
+func testBalancingInSockets(t *testing.T, s site) {
 	if info := s.ok("node1", "shoal info"); strings.Contains(info, "aren't mounted") || s.ok("node1", "shoal info --format {{.FastPath}}") != "true" {
 		t.Skipf("no balancing in sockets here: %s", info)
 	}

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
 func TestExecAndFiles(t *testing.T) {
@@ -302,11 +300,9 @@ func TestServiceUpdate(t *testing.T) {
 	s.fails("node1", "nothing to change", "shoal svc update web")
 }
 
-// TestRestart: a task of its own is started again in its place by its policy, and its
+// testRestart: a task of its own is started again in its place by its policy, and its
 // output goes on; a replica is, by its node, while no manager is there to replace it.
-func TestRestart(t *testing.T) {
-	t.Parallel()
-	s := own(t, "again", lab.Options{Nodes: 2, Managers: 1})
+func testRestart(t *testing.T, s site) {
 	s.ok("node1", "shoal run -d --name up --node node2 --restart always -- sh -c 'echo begun; exec sleep 1000'")
 	was := s.task("up")
 	s.fails("node1", "--rm", "shoal run -d --rm --restart always -- true")

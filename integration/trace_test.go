@@ -7,15 +7,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestTrace breaks a cluster in one way after the other. The first line of 'shoal trace' has to
+// testTrace breaks a cluster in one way after the other. The first line of 'shoal trace' has to
 // name what drops the packet.
-func TestTrace(t *testing.T) {
-	t.Parallel()
-	s := own(t, "ittrc", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=auto"}})
+func testTrace(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create back")
 	s.ok("node1", "shoal svc create -q --name web --mode global --network app -p 8080:80 -- %s/whoami", bin)

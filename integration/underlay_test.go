@@ -16,11 +16,9 @@ import (
 	"github.com/shoalnet/shoal/lab"
 )
 
-// TestAddressOnLoopback: nodes have their address on lo, like hosts that are routed by BGP. The
+// testAddressOnLoopback: nodes have their address on lo, like hosts that are routed by BGP. The
 // tasks' MTU, the host bypass and doctor's advice follow the device that sends.
-func TestAddressOnLoopback(t *testing.T) {
-	t.Parallel()
-	s := own(t, "lo", lab.Options{Nodes: 2, NoInit: true})
+func testAddressOnLoopback(t *testing.T, s site) {
 	for _, n := range nodes[:2] {
 		s.ok(n, "sh -ec 'ip addr add %[1]s/32 dev lo; ip addr del %[1]s/24 dev eth0; ip route add %[2]s dev eth0 src %[1]s'", s.addrOf(n), lab.Underlay)
 	}

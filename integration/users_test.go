@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
 // teamStack is the stack of a team. Its argument is more lines of the service.
@@ -24,11 +22,9 @@ secrets:
   key: {file: ./key.txt}
 `
 
-// TestUsers: laptops outside of the cluster work with each role, until their user is removed.
-func TestUsers(t *testing.T) {
-	t.Parallel()
+// testUsers: laptops outside of the cluster work with each role, until their user is removed.
+func testUsers(t *testing.T, s site) {
 	busybox := needContainers(t, "docker", "curl")
-	s := own(t, "users", lab.Options{Nodes: 4, Managers: 3, Containers: true})
 	s.loadBox("node1")
 	team, viewer := s.invite("shop-team", "--role deploy --stack shop"), s.invite("vera", "--role view")
 	admin := s.invite("ada", "--role admin")

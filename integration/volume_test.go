@@ -93,11 +93,9 @@ func TestMounts(t *testing.T) {
 	}
 }
 
-// TestVolumes: replicas that start with a new volume find all of the image's files in it, what
+// testVolumes: replicas that start with a new volume find all of the image's files in it, what
 // is read-only is so with all that is below, volumes have options, and a backup is whole.
-func TestVolumes(t *testing.T) {
-	t.Parallel()
-	s := own(t, "vo", lab.Options{Nodes: 2, Containers: true})
+func testVolumes(t *testing.T, s site) {
 	files := []imagefile.File{{Name: "seed", Mode: 0o750}}
 	const many = 3000
 	for i := range many {

@@ -58,11 +58,9 @@ func (s site) says(line string, texts ...string) {
 	})
 }
 
-// TestReplicaStaysWithItsVolume follows a replica through a crash, a move, drains and its node's death. It appends a
+// testReplicaStaysWithItsVolume follows a replica through a crash, a move, drains and its node's death. It appends a
 // line to a file whenever it starts.
-func TestReplicaStaysWithItsVolume(t *testing.T) {
-	t.Parallel()
-	s := own(t, "vm", lab.Options{Nodes: 3, Managers: 1, Containers: true})
+func testReplicaStaysWithItsVolume(t *testing.T, s site) {
 	s.ok("node1", "shoal image load -i %s", boxWith(t, needContainers(t), nil).archive(t, "box:1"))
 	file := func(node, name string) string { return filepath.Join(s.dataDir(node), "volumes/data/_data", name) }
 	on := func(node string, starts int) {

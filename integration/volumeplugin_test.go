@@ -6,13 +6,10 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestVolumePlugin: services and containers keep their files with rclone's plugin, on the nodes that have it.
-func TestVolumePlugin(t *testing.T) {
-	t.Parallel()
+// testVolumePlugin: services and containers keep their files with rclone's plugin, on the nodes that have it.
+func testVolumePlugin(t *testing.T, s site) {
 	needContainers(t, "rclone", "fusermount")
 	dir, err := os.MkdirTemp("/tmp", "shoal-plug") //nolint:usetesting // a socket's path must be short
 	if err != nil {
@@ -23,7 +20,6 @@ func TestVolumePlugin(t *testing.T) {
 		_ = os.RemoveAll(dir)
 	})
 	remote := t.TempDir()
-	s := own(t, "plug", lab.Options{Nodes: 2, Managers: 1, Containers: true})
 	s.Args = append(s.Args, "--plugin-dir", dir)
 	s.restartAgent("node2")
 	s.loadBox("node1", "node2")

@@ -3,17 +3,13 @@ package integration
 import (
 	"strings"
 	"testing"
-
-	"github.com/shoalnet/shoal/lab"
 )
 
-// TestNoRequestIsLost: whatever an operator does to a service, its nodes and their
+// testNoRequestIsLost: whatever an operator does to a service, its nodes and their
 // managers in good order, and a leader that dies, costs none of the requests that come
 // meanwhile: by virtual IP and by published port, on connections of their own and on
 // ones that are kept.
-func TestNoRequestIsLost(t *testing.T) {
-	t.Parallel()
-	s := own(t, "zero", lab.Options{Nodes: 4, Managers: 3})
+func testNoRequestIsLost(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app -p 8080:80 --constraint node.role==manager --update-monitor 1s --rollback-monitor 1s --env V=1")
 	loads := map[string]string{
