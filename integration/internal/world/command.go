@@ -29,6 +29,7 @@ type Command struct {
 type Result struct {
 	Stdout, Stderr string
 	Code           int // -1: it didn't start, or was killed
+	TimedOut       bool
 }
 
 // Err returns nil for the exit status 0.
@@ -78,5 +79,5 @@ func (w *World) Run(ctx context.Context, c Command) Result {
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		stderr.WriteString(err.Error())
 	}
-	return Result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	return Result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode(), ctx.Err() == context.DeadlineExceeded}
 }

@@ -61,6 +61,8 @@ func isolate() (int, error) {
 		cmd.Env = append(cmd.Env, "SHOAL_BIN="+scratch)
 	}
 	runtime.LockOSThread() // the child gets Pdeathsig when this thread ends
+	// The child inherits this, if it is allowed. Many agents share its time, and starved managers lose their leader.
+	_ = syscall.Setpriority(syscall.PRIO_PROCESS, 0, -10)
 	attr := &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	if cmd.SysProcAttr = attr; os.Geteuid() != 0 {
 		attr.Cloneflags = syscall.CLONE_NEWUSER

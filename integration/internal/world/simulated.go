@@ -19,7 +19,7 @@ import (
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
-// worlds counts the simulated worlds of this process. Each has its own /24.
+// worlds numbers the worlds of this process. Each simulated one has its own /24.
 var worlds atomic.Uint32
 
 // Simulate starts machines whose agents run in this process. The first of them become managers, and the others

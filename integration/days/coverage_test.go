@@ -1,0 +1,76 @@
+package days
+
+import (
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+)
+
+// manual returns the commands of the reference, like "svc.scale", and the flags of 'svc create' and 'svc update'.
+// TestReference keeps that page true. The flags --label, --label-add and --label-rm count as one setting.
+func manual(t *testing.T) map[string]bool {
+	text, err := os.ReadFile("../../docs/commands.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, command := map[string]bool{}, ""
+	for _, m := range regexp.MustCompile(`(?m)^##+ shoal (.*)|^  (?:-\w,|   ) (--[\w-]+)`).FindAllStringSubmatch(string(text), -1) {
+		if m[1] != "" {
+			command = strings.ReplaceAll(m[1], " ", ".")
+			delete(all, strings.Fields(m[1])[0]) // a group is no command
+			all[command] = true
+		} else if command == "svc.create" || command == "svc.update" {
+			all[setting(m[2])] = true
+		}
+	}
+	return all
+}
+
+func setting(flag string) string {
+	flag, _, _ = strings.Cut(flag, "=")
+	return strings.TrimSuffix(strings.TrimSuffix(flag, "-add"), "-rm")
+}
+
+// used returns the commands, faults and settings in a seed's day.
+func used(seed uint64) map[string]bool {
+	all := map[string]bool{}
+	for _, s := range plan.Generate(seed, steps).Steps {
+		action, _ := s.Action()
+		all[strings.ReplaceAll(action, " ", ".")] = true
+		for _, word := range s.Words {
+			if strings.HasPrefix(word, "--") && (action == "svc create" || action == "svc update") {
+				all[setting(word)] = true
+			}
+		}
+	}
+	return all
+}
+
+func TestEveryCommandAndSetting(t *testing.T) {
+	open, played := manual(t), map[string]bool{}
+	for seed := range uint64(2000) {
+		maps.Copy(played, used(seed))
+	}
+	maps.DeleteFunc(open, func(name string, _ bool) bool { return played[name] })
+	reason := ""
+	for _, line := range lines(t, "testdata/left-out.txt") {
+		if line[0] != ' ' {
+			reason = line
+			continue
+		}
+		for _, name := range strings.Fields(line) {
+			if !open[name] || reason == "" {
+				t.Errorf("left-out.txt: %s is a step, is listed twice, doesn't exist, or has no reason", name)
+			}
+			delete(open, name)
+		}
+	}
+	if len(open) > 0 {
+		t.Errorf("no step has %s: add one in integration/internal/days/plan, or a reason to testdata/left-out.txt", slices.Sorted(maps.Keys(open)))
+	}
+}

@@ -1,0 +1,160 @@
+// Package days plays generated days of users against a cluster, and checks Shoal's promises: see docs/days.md.
+package days
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/integration/internal/days/play"
+	"github.com/shoalnet/shoal/integration/internal/world"
+)
+
+const (
+	steps  = 16 // of a day
+	atOnce = 6  // simulated days
+)
+
+// fixedSeeds are the days of TestDays.
+var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6}
+
+func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, atOnce)) }
+
+// TestDays plays the fixed seeds, or those of SHOAL_DAYS, like "7,12".
+func TestDays(t *testing.T) {
+	for _, seed := range chosen(t, fixedSeeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			try(t, play.Simulated, seed, atOnce)
+		})
+	}
+}
+
+func TestNewDays(t *testing.T) { search(t, play.Simulated, atOnce) }
+
+func TestDaysInLab(t *testing.T) { search(t, play.InLab, 1) }
+
+func long(t *testing.T) {
+	t.Helper()
+	if os.Getenv("SHOAL_TEST_LONG") == "" {
+		t.Skip("takes minutes: runs in make test-days")
+	}
+}
+
+func number(t *testing.T, text string) uint64 {
+	t.Helper()
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+func minutes(t *testing.T, variable, otherwise string) time.Duration {
+	return time.Duration(number(t, cmp.Or(os.Getenv(variable), otherwise))) * time.Minute
+}
+
+func chosen(t *testing.T, otherwise []uint64) (seeds []uint64) {
+	if os.Getenv("SHOAL_DAYS") == "" {
+		return otherwise
+	}
+	for text := range strings.SplitSeq(os.Getenv("SHOAL_DAYS"), ",") {
+		seeds = append(seeds, number(t, text))
+	}
+	return seeds
+}
+
+// search plays the days from SHOAL_SEED on, for SHOAL_DAYS_MINUTES.
+func search(t *testing.T, start play.Start, width int) {
+	long(t)
+	var next atomic.Uint64
+	next.Store(number(t, cmp.Or(os.Getenv("SHOAL_SEED"), "1")))
+	end := time.Now().Add(minutes(t, "SHOAL_DAYS_MINUTES", "3"))
+	var wg sync.WaitGroup
+	for range width {
+		wg.Go(func() {
+			for more := true; more; more = time.Now().Before(end) {
+				seed := next.Add(1) - 1
+				t.Run(fmt.Sprint(seed), func(t *testing.T) { try(t, start, seed, width) })
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// shrunk lets only the first failure be shrunk. One fault often fails many days.
+var shrunk atomic.Bool
+
+// try plays a seed's day. It prints a failure as a scenario, after it has shrunk it for SHOAL_SHRINK_MINUTES.
+func try(t *testing.T, start play.Start, seed uint64, width int) {
+	known := readKnown(t)
+	day := plan.Generate(seed, steps)
+	r := run{start: start, known: known, logf: t.Logf}
+	n, broken, err := r.play(t.Context(), day.Steps, day.Texts())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n == 0 {
+		return
+	}
+	t.Errorf("step %d breaks promise %s", n, broken)
+	if day.Steps = day.Steps[:n]; !shrunk.Swap(true) {
+		ctx, cancel := context.WithTimeout(t.Context(), minutes(t, "SHOAL_SHRINK_MINUTES", "1"))
+		defer cancel()
+		r.logf = func(string, ...any) {}
+		r.sought = func(v play.Violation) bool { return v.Kind == broken.Kind && known.name(v) == "" }
+		day = plan.Shrink(ctx, day, width, func(d plan.Day) int {
+			if n, v, err := r.play(ctx, d.Steps, d.Texts()); err == nil && r.sought(v) {
+				return n
+			}
+			return 0
+		})
+	}
+	t.Logf("to repeat it, save this in integration/scenarios/testdata:\n%s", day.Scenario(fmt.Sprintf("From seed %d: %s", seed, broken)))
+}
+
+// run says how to play a day.
+type run struct {
+	start  play.Start
+	known  knownFailures
+	sought func(play.Violation) bool // ends the day without the long wait; may be nil
+	logf   func(string, ...any)
+}
+
+// play returns the first violation that is new or sought, with the number of its step; 0 if there is none.
+func (r run) play(ctx context.Context, steps []plan.Step, files map[string][]byte) (n int, v play.Violation, err error) {
+	p, err := play.New(ctx, r.start)
+	if err != nil {
+		return 0, v, err
+	}
+	defer func() { err = cmp.Or(err, p.Close()) }()
+	sought := func(v play.Violation) bool { return r.sought != nil && r.sought(v) }
+	p.Logf, p.Expected = r.logf, func(v play.Violation) bool { return sought(v) || r.known.name(v) != "" }
+	for name, text := range files {
+		if err := p.WriteFile(name, text); err != nil {
+			return 0, v, err
+		}
+	}
+	for i, step := range steps {
+		found, err := p.Play(ctx, step)
+		if err != nil {
+			return 0, v, err
+		}
+		for _, v := range found {
+			r.logf("      step %d, %s: %s", i+1, cmp.Or(r.known.name(v), "NEW"), v)
+		}
+		if at := slices.IndexFunc(found, func(v play.Violation) bool { return sought(v) || !p.Expected(v) }); at >= 0 {
+			return i + 1, found[at], nil
+		}
+	}
+	return 0, v, nil
+}

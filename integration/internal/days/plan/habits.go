@@ -1,0 +1,231 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// habits add a step, or a few that belong together.
+var habits = []func(*generator){
+	editStack, editStack, takeDown, scale, scale, update, tune, badRelease, rollBack, canary, loadImage, pruneImages,
+	moveVolume, exportVolume, cleanUp, drain, grant, trespass, look,
+	crash, powerOff, powerOff, replaceNode, restartAgent,
+}
+
+func editStack(g *generator) {
+	s := g.stack()
+	name := pick(g, s.names()...)
+	v := s.Services[name]
+	switch g.IntN(6) {
+	case 0:
+		g.addService(s)
+	case 1:
+		if len(s.Services) > 1 {
+			delete(s.Services, name)
+		}
+	case 2, 3: // a new name
+		delete(s.Services, name)
+		s.Services[fmt.Sprint(strings.TrimRight(name, "0123456789"), g.nextRelease())] = v
+	default:
+		if v.Release = g.nextRelease(); v.Role == Stateless {
+			v.Replicas = 1 + g.IntN(3)
+		}
+		s.Services[name] = v
+	}
+	g.deploy(s)
+}
+
+// takeDown removes a stack or a service for a while.
+func takeDown(g *generator) {
+	s := g.stack()
+	g.command(s.Team, "%s", pick(g, "stack rm "+s.Team, "svc rm "+s.Team+"_"+pick(g, s.names()...)))
+	g.later(func() { g.deploy(s) })
+}
+
+func scale(g *generator) {
+	name, s := g.service()
+	g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, pick(g, 0, s.Replicas-1, s.Replicas+1, s.Replicas+1)))
+	g.later(func() { g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, s.Replicas)) })
+}
+
+func update(g *generator) {
+	name, _ := g.service()
+	if g.oneIn(6) {
+		g.command(name, "svc rebalance %s", name)
+		return
+	}
+	release := fmt.Sprint("--env-add=RELEASE=r", g.nextRelease())
+	g.serviceCommand("update", pick(g, release, release, "--force", "--image="+pick(g, Image, NextImage)(Owner(name))), name)
+}
+
+func tune(g *generator) {
+	name, _ := g.service()
+	s := pick(g, Settings...)
+	g.command(name, "svc update %s %s", s.Flag, name)
+	if s.Undo != "" {
+		g.later(func() { g.command(name, "svc update %s %s", s.Undo, name) })
+	}
+}
+
+func badRelease(g *generator) {
+	name, _ := g.service()
+	action := pick(g, "pause", "rollback")
+	g.command(name, "svc update --env-add=SICK=1 --env-add=RELEASE=r%d --health-start-period=100ms --update-failure-action=%s %s",
+		g.nextRelease(), action, name)
+	if action == "pause" {
+		g.later(func() {
+			if g.oneIn(2) {
+				g.serviceCommand("rollback", "", name)
+			} else {
+				g.serviceCommand("update", "--env-rm=SICK --health-start-period=1m", name)
+			}
+		})
+	}
+}
+
+func rollBack(g *generator) {
+	name, _ := g.service()
+	g.serviceCommand("update", fmt.Sprintf("--env-add=RELEASE=r%d --image=%s", g.nextRelease(), Image(Owner(name))), name)
+	g.later(func() { g.serviceCommand("rollback", "", name) })
+}
+
+func canary(g *generator) {
+	name, _ := g.service(Stateless, Reader)
+	g.command(name, "svc update --canary=%d%% --env-add=RELEASE=r%d %s", pick(g, 10, 50), g.nextRelease(), name)
+	g.later(func() { g.command(name, "svc %s %s", pick(g, "promote", "rollback"), name) })
+}
+
+func loadImage(g *generator) {
+	s := g.stack()
+	if g.oneIn(4) {
+		g.step("%sdocker image tag %s %s", pick(g, "", as(s.Team)), NextImage(s.Team), Image(s.Team))
+	} else {
+		g.command(s.Team, "image load %s --input=%s-%d.tar", pick(g, "--all-nodes", "--all-nodes", ""), s.Team, 1+g.IntN(Builds))
+	}
+	g.later(func() { g.deploy(s) })
+}
+
+func pruneImages(g *generator) { g.step("shoal image prune --force --all --node=node%d", 1+g.IntN(3)) }
+
+// maybeIdle often stops what uses a volume for a while, as people do before they work on one.
+func (g *generator) maybeIdle(volume string) string {
+	s := g.stacks[slices.Index(Teams, Owner(volume))]
+	switch g.IntN(4) {
+	case 0:
+		g.command(s.Team, "stack rm %s", s.Team)
+	case 1:
+		for _, name := range s.names() {
+			if s.Services[name].Role != Stateless {
+				g.serviceCommand("scale", "", s.Team+"_"+name+"=0")
+			}
+		}
+	default:
+		return volume
+	}
+	g.later(func() { g.deploy(s) })
+	return volume
+}
+
+func moveVolume(g *generator) {
+	v := g.maybeIdle(g.volume())
+	g.command(v, "volume move %s @%s+%d", v, v, 1+g.IntN(2))
+}
+
+func exportVolume(g *generator) {
+	v := g.volume()
+	g.command(v, "volume export %s %s", pick(g, "", "--node=@"+v), v)
+}
+
+func cleanUp(g *generator) {
+	v := g.maybeIdle(g.volume())
+	team := pick(g, Teams...)
+	g.command(team, "%s", pick(g, "volume prune --all --node=@"+v, "volume prune --all --node=@"+v,
+		"volume rm --node=@"+v+" "+v, "net prune --force"))
+}
+
+func drain(g *generator) {
+	if g.drained == 2 {
+		return
+	}
+	g.drained++
+	g.step("%s node update --availability=%s %s", pick(g, "shoal", "shoal", "lose-answer shoal", "docker"),
+		pick(g, "drain", "drain", "drain", "pause"), g.node())
+	g.later(func() {
+		g.drained--
+		g.step("shoal node update --availability=active @inactive")
+	})
+}
+
+// grant lets a team use the other's volume, and sometimes takes that back.
+func grant(g *generator) {
+	v := g.volume()
+	g.step("shoal user update --grant-add=volume=%s %s", v, rival(v))
+	if g.oneIn(3) {
+		g.later(func() { g.step("shoal user update --grant-rm=volume=%s %s", v, rival(v)) })
+	}
+	g.later(func() { g.touchVolume(g.maybeIdle(v)) })
+}
+
+// touchVolume has a team use the other's volume.
+func (g *generator) touchVolume(v string) {
+	team := rival(v)
+	guest := fmt.Sprintf("svc create --name=%s_guest --mount=source=%s,target=/data,readonly "+
+		"--mount=type=bind,source=%s,target=/witness,readonly --env=%s --env=ROLE=%s --env=DATA=ro --env=VOLUME=%[2]s %[6]s",
+		team, v, WitnessDir, strings.Join(identity, " --env="), Reader, Image(team))
+	g.step("as=%s shoal %s", team, pick(g, guest, "volume export --node=@"+v+" "+v, "volume move "+v+" @"+v+"+1",
+		"volume prune --all --node=@"+v, "volume rm --node=@"+v+" "+v))
+}
+
+// trespass has a user try to change what belongs to others.
+func trespass(g *generator) {
+	name, _ := g.service()
+	if g.oneIn(3) {
+		g.touchVolume(g.maybeIdle(g.volume()))
+		return
+	}
+	g.step("as=%s %s", pick(g, rival(name), rival(name), Viewer), pick(g,
+		"shoal svc scale "+name+"=0", "shoal svc rm "+name, "shoal svc rollback "+name, "shoal stack rm "+Owner(name),
+		"docker service update --detach --force "+name, "docker service rm "+name, "shoal kill "+name+".1",
+		"shoal image load --all-nodes --input="+Owner(name)+"-2.tar", "shoal image rm --force "+Image(Owner(name)),
+		"shoal node update --availability=drain @"+name+".1", "shoal user update --stack-add="+Owner(name)+" "+rival(name)))
+}
+
+// look has a user read about what belongs to others.
+func look(g *generator) {
+	name, _ := g.service()
+	g.step("as=%s %s", pick(g, rival(name), Viewer), pick(g,
+		"shoal svc inspect "+name, "shoal svc ps --output=json "+name, "shoal inspect "+name+".1", "shoal doctor",
+		"shoal stack ps "+Owner(name), "shoal config inspect --pretty "+Owner(name)+"_settings", "shoal svc logs "+name,
+		"shoal events --since=1h --until=0s --output=json", "shoal audit --output=json", "shoal exec "+name+".1 /app env",
+		"docker service inspect "+name, "docker service ps --no-trunc "+name))
+}
+
+func crash(g *generator) { g.step("%s %s", pick(g, "crash", "crash", "sicken"), g.replica()) }
+
+func restartAgent(g *generator) { g.step("restart-agent %s", pick(g, "@leader", g.node())) }
+
+// outage switches a node off, and calls end some steps later.
+func (g *generator) outage(end func()) {
+	if g.down {
+		return
+	}
+	g.down = true
+	g.step("poweroff %s", g.node())
+	g.later(func() {
+		end()
+		g.down = false
+	})
+}
+
+func powerOff(g *generator) {
+	g.outage(func() { g.step("boot @down %s", pick(g, "", "", "without-disk")) })
+}
+
+func replaceNode(g *generator) {
+	g.outage(func() {
+		g.step("shoal node demote @down")
+		g.step("shoal node rm --force @down")
+		g.step("boot @down %s", pick(g, "", "", "without-disk"))
+	})
+}

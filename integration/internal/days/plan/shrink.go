@@ -1,0 +1,62 @@
+package plan
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Shrink returns a simpler day that still fails: the simplest that it has found when ctx ends. It tries up to width
+// days at once. fails returns the number of steps up to the failure, or 0 for a day that doesn't fail in the same way.
+func Shrink(ctx context.Context, d Day, width int, fails func(Day) int) Day {
+	for progress := true; progress; {
+		progress = false
+		for batch := range slices.Chunk(d.simpler(), width) {
+			if ctx.Err() != nil {
+				return d
+			}
+			steps := make([]int, len(batch))
+			var wg sync.WaitGroup
+			for i, candidate := range batch {
+				wg.Go(func() { steps[i] = fails(candidate) })
+			}
+			wg.Wait()
+			if i := slices.IndexFunc(steps, func(n int) bool { return n > 0 }); i >= 0 {
+				d, progress = Day{batch[i].Steps[:steps[i]], batch[i].Files}, true
+				break
+			}
+		}
+	}
+	return d
+}
+
+// simpler returns the day without some steps, without a service, or with root for a user. Large cuts come first.
+func (d Day) simpler() []Day {
+	var days []Day
+	last := len(d.Steps) - 1 // it has failed, so it stays
+	for size := max(last-1, 1); size > 0; size /= 2 {
+		for end := last; end >= size; end -= size {
+			days = append(days, Day{slices.Concat(d.Steps[:end-size], d.Steps[end:]), d.Files})
+		}
+	}
+	for _, role := range []Role{Member, Stateless, Reader, Writer} {
+		files := map[string]Stack{}
+		for name, s := range d.Files {
+			less := s.clone()
+			if maps.DeleteFunc(less.Services, func(_ string, v Service) bool { return v.Role == role }); len(less.Services) > 0 {
+				s = less
+			}
+			files[name] = s
+		}
+		if less := (Day{d.Steps, files}); less.Scenario("") != d.Scenario("") {
+			days = append(days, less)
+		}
+	}
+	for i, s := range d.Steps {
+		if s.User != "" || s.LoseAnswer {
+			days = append(days, Day{slices.Replace(slices.Clone(d.Steps), i, i+1, Step{Words: s.Words}), d.Files})
+		}
+	}
+	return days
+}

@@ -1,0 +1,81 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Role says what a service does with data.
+type Role string
+
+// The roles.
+const (
+	Stateless Role = "stateless"
+	Writer    Role = "writer" // writes to the volume "data"
+	Reader    Role = "reader" // reads that volume
+	Member    Role = "member" // each replica writes to a volume of its own
+)
+
+// Service is a service of a stack file.
+type Service struct {
+	Role        Role
+	Replicas    int
+	Release     int // a variable, whose change replaces the tasks
+	Parallelism int
+	StopFirst   bool
+}
+
+// Stack is a stack file.
+type Stack struct {
+	Team     string
+	Services map[string]Service
+}
+
+func (s Stack) clone() Stack { return Stack{s.Team, maps.Clone(s.Services)} }
+
+func (s Stack) names() []string { return slices.Sorted(maps.Keys(s.Services)) }
+
+// identity are the variables by which a program tells the witness who it is.
+var identity = []string{"SERVICE={{.Service.Name}}", "SLOT={{.Task.Slot}}", "TASK={{.Task.ID}}", "NODE={{.Node.Hostname}}"}
+
+// WitnessDir stands for the directory of the witness's socket, in stack files and in steps.
+const WitnessDir = "/WITNESS"
+
+// YAML returns the file. It needs the file TEAM.conf beside it.
+func (s Stack) YAML() []byte {
+	b := fmt.Appendf(nil, `version: "3.9"
+x-app: &app
+  image: %s
+  configs: [settings]
+  healthcheck: {test: [CMD, /app, health], interval: 1s, retries: 1, start_period: 1m}
+x-env: &env {%s", PASSWORD: %s, START: 200ms}
+configs: {settings: {file: %[4]s.conf}}
+volumes: {data: {}, part: {name: "%[4]s_part{{.Task.Slot}}"}}
+services:
+`, Image(s.Team), strings.ReplaceAll(strings.Join(identity, `", `), "=", `: "`), Password(s.Team), s.Team)
+	for _, name := range s.names() {
+		v := s.Services[name]
+		var env, volume string
+		switch v.Role {
+		case Writer:
+			env, volume = ", DATA: rw, STOP: 800ms, VOLUME: "+s.Team+"_data", `, "data:/data"`
+		case Reader:
+			env, volume = ", DATA: ro, VOLUME: "+s.Team+"_data", `, "data:/data:ro"`
+		case Member:
+			env, volume = `, DATA: rw, START: 600ms, VOLUME: "`+s.Team+`_part{{.Task.Slot}}"`, `, "part:/data"`
+		}
+		policy := fmt.Sprintf("monitor: 300ms, parallelism: %d", v.Parallelism)
+		if v.StopFirst {
+			policy += ", order: stop-first"
+		}
+		b = fmt.Appendf(b, `  %s:
+    <<: *app
+    environment: {<<: *env, ROLE: %s, RELEASE: r%d%s}
+    volumes: ["%s:/witness:ro"%s]
+    deploy: {replicas: %d, restart_policy: {delay: 100ms}, update_config: {%s}, rollback_config: {%[8]s}}
+`, name, v.Role, v.Release, env, WitnessDir, volume, v.Replicas, policy)
+	}
+	return b
+}

@@ -1,0 +1,34 @@
+package play
+
+import (
+	"slices"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+)
+
+// checkBudget checks how many healthy replicas were left each time that Shoal stopped one (promise 5).
+func (t *turn) checkBudget() {
+	if t.now.usableNodes() == 0 {
+		return // the user has left the replicas no place
+	}
+	for _, m := range t.now.stops {
+		was, is := t.before.services[m.service], t.now.services[m.service]
+		left := len(where(m.others, func(p program) bool { return p.healthy && p.service == m.service }))
+		if least := min(was.replicas(), is.replicas()) - max(was.budget(), is.budget()); left < least {
+			draining := slices.ContainsFunc([]*state{t.before, t.now}, func(s *state) bool { return s.nodes[m.node].GetAvailability() == "drain" })
+			why := facts{"was-short": was.short(), "drain": draining, "stop-first": is.budget() > 0, "scaled": was.replicas() != is.replicas()}
+			t.report("5/too-few", m.service, why, "stopping %s left %d healthy, and the settings allow no fewer than %d", m.program, left, least)
+		}
+	}
+}
+
+// budget returns how many replicas the settings of updates and rollbacks allow to be missing.
+func (v service) budget() (most int) {
+	for _, c := range []*shoalv1.UpdateConfig{v.GetSpec().GetUpdate(), v.GetSpec().GetRollback()} {
+		if c.GetOrder() == "stop-first" || v.role() != plan.Stateless {
+			most = max(most, 1, int(c.GetParallelism()))
+		}
+	}
+	return most
+}

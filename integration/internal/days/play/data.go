@@ -1,0 +1,93 @@
+package play
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+)
+
+// shared reports whether the user has asked for several replicas that write to one name.
+func (s *state) shared(volume string) bool {
+	return s.anyService(func(v service) bool { return v.role() == plan.Writer && v.volume(1) == volume && v.replicas() > 1 })
+}
+
+func (s *state) anyService(match func(service) bool) bool {
+	for _, v := range s.services {
+		if match(v) {
+			return true
+		}
+	}
+	return false
+}
+
+// told reports whether doctor warns of a volume, and the step's command has, if it waited.
+func (t *turn) told(volume string) bool {
+	return t.warns(volume) && (t.Fault() || t.Detached() || strings.Contains(t.result.Stderr, volume))
+}
+
+// checkData checks that writers have the acknowledged records, and that these still exist (promises 1 and 4).
+func (t *turn) checkData() {
+	for volume, d := range t.now.data {
+		if t.forsaken[volume] {
+			continue
+		}
+		writers := where(t.now.programs, func(p program) bool { return p.writes() && p.volume == volume })
+		if t.now.shared(volume) { // such replicas fail over, as the manual says
+			t.split[volume] = true
+			t.forsaken[volume] = len(writers) > 0 && !slices.ContainsFunc(writers, func(p program) bool { return p.current })
+			continue
+		}
+		for _, m := range t.now.starts {
+			if m.writes() && m.volume == volume && !t.before.shared(volume) {
+				writers = append(writers, m.program)
+			}
+		}
+		if stale := where(writers, func(p program) bool { return !p.current }); len(stale) > 0 {
+			if t.forsaken[volume] = true; !t.told(volume) {
+				t.report("1/without-data", stale[0].service, facts{"was-shared": t.split[volume], "disk-away": t.unplugged[volume]},
+					"%s runs without what was written to %s on %s", stale[0], volume, d.node)
+			}
+		} else if !t.unplugged[volume] {
+			t.checkKept(volume, d)
+		}
+	}
+}
+
+// checkKept checks that a node has a volume's records, unless a user has removed a volume that no service needs.
+func (t *turn) checkKept(volume string, d data) {
+	for c, records := range t.now.copies {
+		if c.volume == volume && d.within(records) {
+			t.witness.edit(func(truth *truth) { truth.data[volume] = data{truth.data[volume].records, c.node} })
+			t.now.data[volume] = data{d.records, c.node}
+			return
+		}
+	}
+	needed := t.now.anyService(func(v service) bool { return v.role() != plan.Reader && v.volume(1) == volume })
+	if t.action != "volume rm" && (t.action != "volume prune" || needed) {
+		t.report("4/data-gone", volume, nil, "no node has what was written on %s", d.node)
+	}
+	t.witness.edit(func(truth *truth) { delete(truth.data, volume) })
+}
+
+// checkReaders checks that readers have the copy with the acknowledged records (promise 1).
+func (t *turn) checkReaders() {
+	for _, p := range t.now.programs {
+		if v := p.volume; p.role == plan.Reader && !t.forsaken[v] && !t.split[v] && !t.now.shared(v) && !t.told(v) &&
+			!t.now.data[v].within(t.now.copies[volumeCopy{v, p.node}]) {
+			t.report("1/without-data", p.service, nil, "%s doesn't see what was written to %s on %s", p, v, t.now.data[v].node)
+		}
+	}
+}
+
+// checkWriters checks that no writer has started on files that another had open (promise 2).
+func (t *turn) checkWriters() {
+	for _, m := range t.now.starts {
+		for _, o := range m.others {
+			asked := o.service == m.service && o.slot != m.slot
+			if m.locked && o.writes() && o.volume == m.volume && o.node == m.node && !asked && !t.now.shared(m.volume) {
+				t.report("2/two-writers", m.service, facts{"renamed": o.service != m.service}, "%s started while %s had %s open", m.program, o, m.volume)
+			}
+		}
+	}
+}

@@ -1,0 +1,220 @@
+package play
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+)
+
+// This file checks that the managers have stored what the command said, and nothing else (promise 3).
+
+// admitsChange matches the errors that say that something has changed, or may have.
+var admitsChange = regexp.MustCompile(`paused|rolled back|exists, but|is unknown whether|may or may not have been made`)
+
+// names reports whether the command is about a service, or about its stack.
+func (t *turn) names(service string) bool {
+	return !t.Fault() && t.action != "user update" && (t.Flag("name") == service || slices.ContainsFunc(t.args, func(arg string) bool {
+		return arg == service || arg == plan.Owner(service) || strings.HasPrefix(arg, service+"=")
+	}))
+}
+
+// changed returns the services that the step has created, removed or given another specification.
+func (t *turn) changed() []string {
+	all := maps.Clone(t.before.services)
+	maps.Copy(all, t.now.services)
+	return where(slices.Sorted(maps.Keys(all)), func(name string) bool {
+		was, is := t.before.services[name], t.now.services[name]
+		same := proto.Equal(was.GetSpec(), is.GetSpec()) && proto.Equal(was.canary().GetSpec(), is.canary().GetSpec())
+		return !same && !(was.updating() && is.rolledBack())
+	})
+}
+
+func (t *turn) checkOutcome() {
+	failed := t.result.Code != 0
+	// Docker's command deploys one service after the other, and names each.
+	silent := failed && !t.interrupted && !admitsChange.MatchString(t.result.Stderr) && !(t.Docker() && t.action == "stack deploy")
+	for _, name := range t.changed() {
+		if !t.names(name) {
+			t.report("3/side-effect", name, nil, "it has changed, though the step is not about it")
+		} else if silent {
+			t.report("3/changed-despite-error", name, nil, "%s", lastLine(t.result.Stderr))
+		}
+	}
+	if silent && t.action == "node update" {
+		if node := t.args[0]; t.before.nodes[node].GetAvailability() != t.now.nodes[node].GetAvailability() {
+			t.report("3/changed-despite-error", node, nil, "%s", lastLine(t.result.Stderr))
+		}
+	}
+	if t.result.TimedOut {
+		t.report("3/command-hangs", t.action, nil, "%s", lastLine(t.result.Stderr))
+	}
+	if !failed && !t.Fault() {
+		t.checkDone()
+	}
+}
+
+// want reports a violation unless got is what a successful command has asked for.
+func (t *turn) want(subject, what string, got, want any) {
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.report("3/not-done", subject, facts{what: true}, "exit status 0, but %s is %v, want %v", what, got, want)
+	}
+}
+
+func (t *turn) checkDone() {
+	switch t.action {
+	case "stack deploy":
+		t.checkDeployed(t.args[0], t.args[1])
+	case "stack rm", "svc rm":
+		for name := range t.now.services {
+			t.want(name, "left", t.names(name), false)
+		}
+	case "svc create":
+		t.want(t.Flag("name"), "replicas", t.now.services[t.Flag("name")].replicas(), 1)
+	case "svc scale", "svc update", "svc rollback", "svc promote":
+		name, replicas, _ := strings.Cut(t.args[0], "=")
+		t.checkUpdated(name, replicas)
+	case "node update":
+		node := t.args[0]
+		t.want(node, "availability", t.now.nodes[node].GetAvailability(), t.Flag("availability"))
+		for _, p := range t.now.programs {
+			if t.Flag("availability") == "drain" && !t.Detached() && !t.now.hopeless(t.now.services[p.service]) {
+				t.want(p.service, "left", p.node == node, false)
+			}
+		}
+	case "node demote":
+		t.want(t.args[0], "role", t.now.nodes[t.args[0]].GetRole(), "worker")
+	case "node rm":
+		t.want(t.args[0], "left", t.now.nodes[t.args[0]] != nil, false)
+	case "volume rm":
+		_, left := t.now.copies[volumeCopy{t.args[0], t.Flag("node")}]
+		t.want(t.args[0], "left", left && len(t.now.starts) == 0, false)
+	case "volume move":
+		if volume := t.args[0]; !t.forsaken[volume] && !t.unplugged[volume] {
+			t.want(volume, "copied", t.before.data[volume].within(t.now.copies[volumeCopy{volume, t.args[1]}]), true)
+		}
+	case "volume export":
+		if volume := t.args[0]; !t.forsaken[volume] && !t.unplugged[volume] {
+			words := strings.Fields(strings.ReplaceAll(t.result.Stdout, "\x00", " ")) // of an archive
+			what := "exported"
+			if t.Flag("node") == "" {
+				what = "exported-without-node"
+			}
+			t.want(volume, what, t.before.data[volume].within(words), true)
+		}
+	}
+}
+
+func (t *turn) checkUpdated(name, replicas string) {
+	was, is := t.before.services[name], t.now.services[name]
+	if t.action != "svc rollback" && t.Detached() && is.rolledBack() && t.action != "svc scale" {
+		return // the update has failed since
+	}
+	if !t.Detached() {
+		t.want(name, "paused", is.paused(), false)
+		t.want(name, "short", is.short() && t.Flag("canary") == "" && was.canary() == nil, false)
+	}
+	got, want := versionOf(is.GetSpec()), versionOf(was.GetSpec())
+	switch {
+	case t.action == "svc scale":
+		t.want(name, "replicas", got.replicas, replicas)
+		want.replicas = got.replicas
+	case t.action == "svc update":
+		t.checkFlags(name, was, is)
+		return
+	case was.canary() == nil && t.action == "svc rollback":
+		want = versionOf(was.GetPreviousSpec())
+	case t.action == "svc promote":
+		want = versionOf(client.NewestSpec(was.Service))
+		fallthrough
+	default:
+		t.want(name, "canary", is.canary() != nil, false)
+	}
+	t.want(name, "version", got, want)
+}
+
+// checkFlags checks the flags of 'svc update'.
+func (t *turn) checkFlags(name string, was, is service) {
+	old, spec := versionOf(was.GetSpec()), is.GetSpec()
+	if share := t.Flag("canary"); share != "" {
+		t.want(name, "canary", fmt.Sprint(is.canary().GetTarget(), "%"), share)
+		t.want(name, "version", versionOf(spec), old)
+		spec = is.canary().GetSpec()
+	} else if versionOf(spec) != old && !was.paused() && !was.updating() {
+		t.want(name, "previous", versionOf(is.GetPreviousSpec()), old)
+	}
+	t.want(name, "replicas", spec.GetReplicas(), old.replicas)
+	if release := t.Flag("env-add=RELEASE"); release != "" {
+		t.want(name, "release", versionOf(spec).release, release)
+	}
+	if image := t.Flag("image"); image != "" {
+		t.checkPinned(name, spec, image)
+	}
+	for _, p := range was.programs {
+		if t.Has("--force") && !is.paused() && !is.updating() {
+			t.want(name, "kept", slices.ContainsFunc(is.programs, func(o program) bool { return o.task == p.task }), false)
+		}
+	}
+	spec = proto.CloneOf(spec)
+	spec.Docker = "" // what Docker's client once posted
+	text, _ := json.Marshal(spec)
+	for _, s := range plan.Settings {
+		if t.Has(s.Flag) || t.Has(s.Undo) {
+			t.want(name, s.JSON, strings.Contains(string(text), s.JSON), t.Has(s.Flag))
+		}
+	}
+}
+
+// checkPinned checks that a service has the digest of the build that was last given an image's name. The first use of
+// a digest is checked by its programs.
+func (t *turn) checkPinned(name string, spec *shoalv1.ServiceSpec, image string) {
+	if digest, build := versionOf(spec).image, t.tags[image]; build != "" && digest != image {
+		if t.builds[digest] == "" {
+			t.builds[digest] = build
+		}
+		t.want(name, "build", t.builds[digest], build)
+	}
+}
+
+func (t *turn) checkDeployed(file, stack string) {
+	var want struct {
+		Services map[string]struct {
+			Image       string
+			Environment map[string]string
+			Deploy      struct{ Replicas int }
+		}
+	}
+	text, err := os.ReadFile(filepath.Join(t.world.Dir, file))
+	if err == nil {
+		err = yaml.Unmarshal(text, &want)
+	}
+	t.want(file, "error", err, nil)
+	for short, s := range want.Services {
+		name := stack + "_" + short
+		is := t.now.services[name]
+		t.want(name, "replicas", is.replicas(), s.Deploy.Replicas)
+		t.want(name, "release", versionOf(is.GetSpec()).release, s.Environment["RELEASE"])
+		t.want(name, "short", !t.Detached() && is.short(), false)
+		t.checkPinned(name, is.GetSpec(), s.Image)
+	}
+	for name, v := range t.now.services {
+		if _, listed := want.Services[strings.TrimPrefix(name, stack+"_")]; t.Has("--prune") && inStack(v, stack) {
+			t.want(name, "left", !listed, false)
+		}
+	}
+}
+
+func inStack(v service, stack string) bool {
+	return v.Spec.Labels["com.docker.stack.namespace"] == stack
+}

@@ -1,0 +1,161 @@
+// Package play carries out the steps of package plan on a world, and checks Shoal's promises after each. The checks
+// trust only the programs and the disks. docs/days.md lists the promises.
+package play
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/integration/internal/world"
+	"github.com/shoalnet/shoal/internal/testkit/app"
+)
+
+// Nodes is the number of machines in a day's world. All are managers.
+const Nodes = 3
+
+// Start creates the world of a day.
+type Start func(context.Context) (*world.World, error)
+
+// Simulated is a Start with simulated machines.
+func Simulated(ctx context.Context) (*world.World, error) { return world.Simulate(ctx, Nodes, Nodes) }
+
+// InLab is a Start with the real kernel and containerd.
+func InLab(ctx context.Context) (*world.World, error) { return world.Lab(ctx, Nodes) }
+
+// Player plays one day.
+type Player struct {
+	// Expected reports whether the day can go on after a violation. Such a violation counts after a short wait, and
+	// any other only after world.Patience.
+	Expected func(Violation) bool
+	Logf     func(format string, args ...any)
+
+	world   *world.World
+	witness *witness
+	now     *state // after the last step
+
+	off       string            // the node that is switched off
+	done      map[string]bool   // the actions so far
+	tags      map[string]string // the build that each image's name was last given to
+	builds    map[string]string // the build that each digest stands for
+	grants    map[string]bool   // "USER volume=NAME"
+	unplugged map[string]bool   // the volumes whose disk was away
+	split     map[string]bool   // the volumes whose name several writers have shared
+	forsaken  map[string]bool   // the volumes whose writer went on without its data; nothing is promised of them
+	reported  map[string]bool   // the violations that last, and were returned before
+}
+
+// New starts a world, with the users and their images.
+func New(ctx context.Context, start Start) (*Player, error) {
+	w, err := start(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &Player{
+		Expected: func(Violation) bool { return false }, Logf: func(string, ...any) {}, world: w,
+		done: map[string]bool{}, tags: map[string]string{}, builds: map[string]string{}, grants: map[string]bool{},
+		unplugged: map[string]bool{}, split: map[string]bool{}, forsaken: map[string]bool{}, reported: map[string]bool{},
+	}
+	if err = os.Mkdir(p.witnessDir(), 0o755); err == nil {
+		p.witness, err = listen(filepath.Join(w.Dir, app.WitnessSocket))
+	}
+	if err != nil {
+		return nil, errors.Join(err, w.Close())
+	}
+	err = w.AddUser(ctx, p.desk(), plan.Viewer, "--role=view")
+	for _, team := range plan.Teams {
+		err = errors.Join(err, p.addTeam(ctx, team))
+	}
+	if err == nil {
+		p.now, err = p.look(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+func (p *Player) addTeam(ctx context.Context, team string) error {
+	w := p.world
+	err := errors.Join(p.WriteFile(team+".conf", []byte(plan.Password(team))),
+		w.AddUser(ctx, p.desk(), team, "--role=deploy", "--stack="+team, "--grant=bind="+p.witnessDir()+":ro"))
+	for n := range plan.Builds + 1 {
+		name, build := plan.Image(team), fmt.Sprintf("%s-%d.tar", team, n) // a build has its archive's name
+		if n == 0 {
+			name = plan.NextImage(team)
+		}
+		if err = errors.Join(err, w.WriteImage(filepath.Join(w.Dir, build), name, build)); n <= 1 {
+			load := world.Command{Node: p.desk(), Args: []string{"shoal", "image", "load", "--all-nodes", "--input", build}}
+			p.tags[name], err = build, errors.Join(err, w.Run(ctx, load).Err())
+		}
+	}
+	return err
+}
+
+// Close ends the day and its world.
+func (p *Player) Close() error {
+	defer p.witness.close()
+	return p.world.Close()
+}
+
+// WriteFile saves a file for the steps.
+func (p *Player) WriteFile(name string, text []byte) error {
+	return os.WriteFile(filepath.Join(p.world.Dir, name), bytes.ReplaceAll(text, []byte(plan.WitnessDir), []byte(p.witnessDir())), 0o644)
+}
+
+func (p *Player) witnessDir() string {
+	return filepath.Join(p.world.Dir, filepath.Dir(app.WitnessSocket))
+}
+
+// desk returns the node on which root types.
+func (p *Player) desk() *world.Node {
+	return where(p.world.Nodes, func(n *world.Node) bool { return n.Name != p.off })[0]
+}
+
+// turn is one step with its outcome.
+type turn struct {
+	*Player
+	plan.Step
+	action      string
+	args        []string
+	before      *state
+	result      world.Result
+	interrupted bool
+	warnings    []string // of doctor
+	found       []Violation
+}
+
+// Play carries out a step, waits for the cluster to come to rest, and returns the promises that it has broken. It
+// skips a step that doesn't fit the state, like the start of a node while none is off.
+func (p *Player) Play(ctx context.Context, step plan.Step) ([]Violation, error) {
+	began := time.Now()
+	resolved, fits := p.resolve(step)
+	if !fits {
+		p.Logf("skipped: %s", step)
+		return nil, nil
+	}
+	t := &turn{Player: p, Step: resolved, before: p.now}
+	t.action, t.args = t.Action()
+	p.done[t.action] = true
+	p.witness.edit(func(t *truth) { t.starts, t.stops = nil, nil })
+	if !t.Fault() {
+		t.command(ctx)
+	} else if err := t.fault(ctx); err != nil {
+		return nil, fmt.Errorf("%s: %w", resolved, err)
+	}
+	found, err := t.settle(ctx)
+	if p.Logf("%4.1fs %s", time.Since(began).Seconds(), resolved); t.result.Code != 0 {
+		p.Logf("      %s", lastLine(t.result.Stderr))
+	}
+	if len(where(found, p.Expected)) < len(found) {
+		var logs bytes.Buffer
+		p.world.WriteLogs(&logs, 8)
+		p.Logf("%s\nbefore:\n%s\nafter:\n%s\n%s", t.result.Stderr, t.before, p.now, &logs)
+	}
+	return found, err
+}

@@ -1,0 +1,118 @@
+package play
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// checkRest checks that the machines run what the managers have stored (promises 3 and 4).
+func (t *turn) checkRest() {
+	for name, n := range t.now.nodes {
+		if on := name != t.off; on != (n.Status == "ready") || on && (!n.Voter || !n.Containers) {
+			t.report("3/node-state", name, nil, "it is %s, voter: %t", n.Status, n.Voter)
+		}
+	}
+	for _, m := range t.now.moves {
+		t.report("3/move-hangs", m.Volumes[0], nil, "%s: %s", m.Phase, m.Message)
+	}
+	for _, p := range t.now.programs {
+		if t.now.services[p.service].Service == nil {
+			t.report("3/not-removed", p.service, nil, "%s still runs", p)
+		}
+	}
+	for name, v := range t.now.services {
+		want := versionOf(v.Spec)
+		if gone := strings.HasPrefix(want.image, "sha256:") && !t.now.images[want.image]; gone && v.short() && t.off == "" {
+			t.report("4/image-gone", name, facts{"retagged": t.done["image load"] || t.done["image tag"], "pruned": t.done["image prune"]}, "no node has its image %s", v.Spec.Task.Container.Image)
+		}
+		if v.updating() && t.now.images[want.image] && len(v.pending()) == 0 {
+			t.report("3/update-hangs", name, nil, "%s", v.UpdateStatus.Message)
+		}
+		for _, p := range v.programs {
+			if !slices.ContainsFunc(v.tasks, func(task *shoalv1.Task) bool { return task.Id == p.task }) {
+				t.report("3/not-removed", name, nil, "%s runs without a task", p)
+			}
+		}
+		t.checkReplicas(name, v)
+	}
+}
+
+func (t *turn) checkReplicas(name string, v service) {
+	slots, canaries := map[int32]bool{}, 0
+	hopeless := t.now.hopeless(v)
+	for _, task := range v.tasks {
+		want := versionOf(v.Spec)
+		if task.Canary {
+			want = versionOf(v.canary().GetSpec())
+			canaries++
+		} else {
+			slots[task.Slot] = true
+		}
+		runs := where(v.healthy(), func(p program) bool { return p.task == task.Id })
+		switch state := task.Status.State; {
+		case state == spec.TaskPending.String() && t.mayWait(v, task.Slot):
+		case hopeless && state != spec.TaskRunning.String() && len(runs) == 0 && versionOf(&shoalv1.ServiceSpec{Task: task.Spec}).release == want.release:
+		case state != spec.TaskRunning.String() || task.Desired != spec.DesiredRunning || len(runs) != 1:
+			t.report("3/replica-missing", name, facts{state: true}, "%s is %s: %s", task.Name, state, task.Status.Message)
+		case v.paused() || hopeless || len(v.pending()) > 0: // old replicas stay
+		case runs[0].release != want.release, t.builds[want.image] != "" && runs[0].build != t.builds[want.image]:
+			t.report("3/old-version", name, nil, "%s runs %s of %s, want %+v", runs[0], runs[0].release, runs[0].build, want)
+		case t.now.nodes[runs[0].node].GetAvailability() == "drain" && v.role() == plan.Stateless:
+			t.report("3/not-drained", name, nil, "%s still runs", runs[0])
+		}
+	}
+	wantCanaries := 0
+	if c := v.canary(); c != nil && v.replicas() > 0 {
+		wantCanaries = max(1, (v.replicas()*int(c.Target)+99)/100)
+	}
+	if !hopeless && (len(slots) != v.replicas() || canaries < wantCanaries || len(v.programs) > v.replicas()+wantCanaries) {
+		t.report("3/replica-count", name, nil, "it has the slots %v, %d canaries and %d programs, want %d and %d canaries",
+			slices.Sorted(maps.Keys(slots)), canaries, len(v.programs), v.replicas(), wantCanaries)
+	}
+}
+
+// mayWait reports whether a replica has a reason to wait for a node.
+func (t *turn) mayWait(v service, slot int32) bool {
+	volume := v.volume(slot)
+	for c := range t.now.copies {
+		if c.volume == volume && !t.now.usable(c.node) {
+			return true
+		}
+	}
+	return t.now.usableNodes() == 0 || t.unplugged[volume]
+}
+
+// checkBackends checks that a virtual IP leads to exactly the healthy replicas, on the nodes that run one of them.
+func (t *turn) checkBackends(ctx context.Context) {
+	for name, v := range t.now.services {
+		if len(v.Vips) == 0 || v.canary() != nil { // a canary's share may be 0
+			continue
+		}
+		var want []netip.Addr
+		for _, task := range v.tasks {
+			if slices.ContainsFunc(v.healthy(), func(p program) bool { return p.task == task.Id }) {
+				want = append(want, netip.MustParseAddr(task.Attachments[0].Addrs[0]))
+			}
+		}
+		slices.SortFunc(want, netip.Addr.Compare)
+		for _, p := range v.healthy() {
+			m, ok := t.world.Node(p.node).Machine.(*sim.Machine)
+			if !ok {
+				return // in a lab, chaos checks this with packets
+			}
+			all, err := m.Backends(ctx)
+			got := slices.SortedFunc(slices.Values(all[netip.MustParseAddr(v.Vips[0].Addrs[0])]), netip.Addr.Compare)
+			if err != nil || !slices.Equal(got, want) {
+				t.report("3/backends", name, nil, "%s balances over %v (%v), want %v", p.node, got, err, want)
+			}
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package play
+
+import (
+	"encoding/json"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/internal/testkit/app"
+)
+
+// program is a replica as it describes itself.
+type program struct {
+	service, slot, task, node string
+	role                      plan.Role
+	release, build, volume    string
+
+	healthy, stopping bool
+	records           []string // that it found
+	current           bool     // its copy of the volume has had all acknowledged records since it started
+	conn              net.Conn
+}
+
+func (p program) String() string { return p.service + "." + p.slot + " on " + p.node }
+
+func (p program) writes() bool { return p.role == plan.Writer || p.role == plan.Member }
+
+// data is what writers have acknowledged in a volume.
+type data struct {
+	records []string
+	node    string // of the last write
+}
+
+func (d data) within(records []string) bool {
+	return !slices.ContainsFunc(d.records, func(r string) bool { return !slices.Contains(records, r) })
+}
+
+// moment is a start or a planned stop of a program.
+type moment struct {
+	program
+	others []program // that ran then
+	locked bool      // at a start: another writer had its files
+}
+
+// truth is what the programs have reported. It doesn't depend on what Shoal says.
+type truth struct {
+	programs      []program
+	data          map[string]data // by volume
+	starts, stops []moment        // in this step
+}
+
+// witness takes the reports of all programs.
+type witness struct {
+	ln net.Listener
+	wg sync.WaitGroup
+
+	mu sync.Mutex
+	truth
+}
+
+func listen(socket string) (*witness, error) {
+	ln, err := net.Listen("unix", socket)
+	if err != nil {
+		return nil, err
+	}
+	w := &witness{ln: ln, truth: truth{data: map[string]data{}}}
+	w.wg.Go(func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			w.wg.Go(func() { w.follow(conn) })
+		}
+	})
+	return w, nil
+}
+
+// close ends the witness, after the machines are off.
+func (w *witness) close() {
+	w.ln.Close()
+	w.edit(func(t *truth) {
+		for _, p := range t.programs {
+			p.conn.Close()
+		}
+	})
+	w.wg.Wait()
+}
+
+func (w *witness) edit(do func(*truth)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	do(&w.truth)
+}
+
+func (w *witness) read() (out truth) {
+	w.edit(func(t *truth) { out = truth{slices.Clone(t.programs), maps.Clone(t.data), t.starts, t.stops} })
+	return out
+}
+
+func (w *witness) follow(conn net.Conn) {
+	defer conn.Close()
+	for in := json.NewDecoder(conn); ; {
+		var r app.Report
+		if in.Decode(&r) != nil {
+			break
+		}
+		w.edit(func(t *truth) { t.note(conn, r) })
+		order(conn, app.Proceed)
+	}
+	w.edit(func(t *truth) { t.programs = where(t.programs, func(p program) bool { return p.conn != conn }) })
+}
+
+// order sends an order to a program, which may have ended.
+func order(conn net.Conn, o app.Order) { _ = json.NewEncoder(conn).Encode(o) }
+
+func (t *truth) note(conn net.Conn, r app.Report) {
+	others := where(t.programs, func(p program) bool { return p.conn != conn })
+	if e := r.Env; r.Event == app.Started {
+		p := program{
+			service: e["SERVICE"], slot: e["SLOT"], task: e["TASK"], node: e["NODE"], role: plan.Role(e["ROLE"]),
+			release: e["RELEASE"], build: e["BUILD"], volume: e["VOLUME"], records: r.Records, conn: conn,
+		}
+		// A writer beside it may have added records since it read the file.
+		p.current = t.data[p.volume].within(p.records) || slices.ContainsFunc(others, func(o program) bool {
+			return o.writes() && o.current && o.volume == p.volume && o.node == p.node
+		})
+		t.programs, t.starts = append(t.programs, p), append(t.starts, moment{p, others, r.Locked})
+		return
+	}
+	p := &t.programs[slices.IndexFunc(t.programs, func(p program) bool { return p.conn == conn })]
+	switch r.Event {
+	case app.Healthy:
+		p.healthy = true
+	case app.Stopping:
+		if p.healthy {
+			t.stops = append(t.stops, moment{program: *p, others: others})
+		}
+		p.healthy, p.stopping = false, true
+	case app.Wrote:
+		d := t.data[p.volume]
+		if p.current = p.current && (d.node == p.node || d.within(p.records)); p.current {
+			t.data[p.volume] = data{slices.Concat(d.records, r.Records), p.node}
+		}
+	}
+}
+
+// where returns the items that keep accepts.
+func where[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(v T) bool { return !keep(v) })
+}
