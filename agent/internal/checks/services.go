@@ -10,7 +10,12 @@ import (
 
 // Services checks that the services have their replicas.
 func Services(_ context.Context, n *doctor.Node, r *doctor.Report) {
-	if c := n.Cluster(); c.HasAll {
+	c := n.Cluster()
+	if c.Unlisted != nil {
+		r.Add("services", doctor.Warn("can't check all services and volumes, because the leader didn't list them: "+client.Message(c.Unlisted),
+			"run 'shoal doctor' again, and check the leader's load"))
+	}
+	if c.HasAll {
 		r.Add("services", serviceFindings(c)...)
 	}
 }

@@ -17,6 +17,7 @@ const listWait = 3 * time.Second
 // Cluster is what the leader lists. A worker gets only the nodes, and no node gets lists unless Node.Full is set.
 type Cluster struct {
 	NoLeader  error    // why no leader responds; nil: one does
+	Unlisted  error    // why the leader has responded, but not with all lists
 	Unreached []string // nodes that report that they don't reach this one over VXLAN
 
 	HasNodes bool
@@ -45,32 +46,38 @@ func AskLeader(ctx context.Context, leader shoalv1connect.ControlClient, node st
 		c.Unreached = append(c.Unreached, n.Unreached...)
 	}
 	if full {
-		c.list(ctx, leader)
+		err = c.list(ctx, leader)
+	}
+	// Other errors are refusals: of a worker, or by an older leader.
+	if code := connect.CodeOf(err); code == connect.CodeDeadlineExceeded || code == connect.CodeUnavailable {
+		c.Unlisted = err
 	}
 	return c
 }
 
 // list fills in as many lists as the leader gives.
-func (c *Cluster) list(ctx context.Context, leader shoalv1connect.ControlClient) {
+func (c *Cluster) list(ctx context.Context, leader shoalv1connect.ControlClient) error {
 	nodes, err := leader.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
 	if err != nil {
-		return
+		return err
 	}
 	c.HasNodes, c.Nodes = true, nodes.Msg.Nodes
 	nets, err := leader.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
 	if err != nil {
-		return
+		return err
 	}
 	svcs, err := leader.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{}))
 	if err != nil {
-		return
+		return err
 	}
 	tasks, err := leader.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
 	if err != nil {
-		return
+		return err
 	}
 	c.HasAll, c.Networks, c.Services, c.Tasks = true, nets.Msg.Networks, svcs.Msg.Services, tasks.Msg.Tasks
-	if volumes, err := leader.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{})); err == nil {
+	volumes, err := leader.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{}))
+	if err == nil {
 		c.Volumes = volumes.Msg
 	}
+	return err
 }
