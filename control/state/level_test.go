@@ -89,8 +89,8 @@ func TestStoredFields(t *testing.T) {
 			t.Errorf("new or changed, and without a level: %s\ngive it the tag `level:\"N\"`: see \"What is stored\" in CONTRIBUTING.md", f[2:])
 			continue
 		}
-		if level, _, _ := strings.Cut(f, " "); len(level) == 1 && level < strconv.Itoa(len(versionstest.Levels)) {
-			t.Errorf("new: %s\nbuilds of level %s don't have it: give it the next level", f, level)
+		if level, err := strconv.Atoi(strings.Fields(f)[0]); err == nil && level < len(versionstest.Levels) {
+			t.Errorf("new: %s\nbuilds of level %d don't have it: give it the next level", f, level)
 			continue
 		}
 		fresh = append(fresh, f)
