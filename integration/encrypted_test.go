@@ -19,6 +19,28 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
+// TestNoWireGuard: a node that can't encrypt runs no task of an encrypted network, and says why.
+func TestNoWireGuard(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := own(t, "nowg", lab.Options{Nodes: 1, AgentArgs: []string{"--encryption-port", "0"}})
+	s.ok("node1", "shoal net create --opt encrypted app")
+	s.ok("node1", "shoal svc create -d --name web --network app -- sleep 1d")
+	s.eventually(slow(10*time.Second), func() error {
+		if out := s.ok("node1", "shoal svc ps --no-trunc web"); !strings.Contains(out, "no node has WireGuard, which encrypted network app needs") {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+	s.fails("node1", "has no WireGuard", "shoal run --network app -- true")
+	s.ok("node1", "shoal run -d --name c1 -- sleep 1d")
+	s.fails("node1", "has no WireGuard", "shoal net connect app c1")
+	if out := s.on("node1", "shoal", "doctor").out; !strings.Contains(out, "runs no tasks on encrypted networks") {
+		t.Errorf("doctor: %s", out)
+	}
+	s.fails("node1", "nothing to encrypt", "shoal net create --driver bridge --opt encrypted b")
+}
+
 // tap counts what can be read on the underlay: packets with a text, and VXLAN of encrypted
 // networks, or of all networks.
 func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64) {
