@@ -51,7 +51,12 @@ in_turn() { { flock 9 && "$@"; } 9>"$work/turn"; }
 
 suite_scenarios() { plain uncached tests scenarios go_test "$(go list ./integration/... | grep -E '/(scenarios|days)$')" .; }
 
-suite_days() { want='TestNewDays TestDaysInLab' slow plain tests days go_test ./integration/days . -timeout 3h; }
+# New days and the known failures. Here the scenarios' agents also have the race detector.
+suite_days() {
+  local names='TestNewDays TestDaysInLab TestKnownFailures'
+  want=$names slow plain tests days go_test ./integration/days "${names// /|}" -timeout 3h
+  uncached tests days go_test ./integration/scenarios . -race -parallel 4
+}
 
 # --- Tests on this machine's kernel
 

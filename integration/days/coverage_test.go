@@ -74,3 +74,18 @@ func TestEveryCommandAndSetting(t *testing.T) {
 		t.Errorf("no step has %s: add one in integration/internal/days/plan, or a reason to testdata/left-out.txt", slices.Sorted(maps.Keys(open)))
 	}
 }
+
+// A change of the generator changes the days of all seeds.
+func TestFixedSeedsHaveTheMainSteps(t *testing.T) {
+	played := map[string]bool{}
+	for _, seed := range fixedSeeds {
+		maps.Copy(played, used(seed))
+	}
+	for name := range strings.FieldsSeq(`stack.deploy stack.rm svc.scale svc.update svc.rollback svc.promote --canary --image
+		image.load image.tag volume.move volume.export volume.prune node.update node.rm user.update
+		crash sicken poweroff boot restart-agent`) {
+		if !played[name] {
+			t.Errorf("no fixed seed has %s: choose other fixedSeeds", name)
+		}
+	}
+}

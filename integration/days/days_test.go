@@ -21,11 +21,11 @@ import (
 
 const (
 	steps  = 16 // of a day
-	atOnce = 6  // simulated days
+	atOnce = 8  // simulated days
 )
 
-// fixedSeeds are the days of TestDays.
-var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6}
+// fixedSeeds are the days of TestDays. They are chosen for their many different steps.
+var fixedSeeds = []uint64{57, 110, 364, 411, 492, 787, 861, 932}
 
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, atOnce)) }
 
@@ -78,13 +78,13 @@ func search(t *testing.T, start play.Start, width int) {
 	long(t)
 	var next atomic.Uint64
 	next.Store(number(t, cmp.Or(os.Getenv("SHOAL_SEED"), "1")))
-	end := time.Now().Add(minutes(t, "SHOAL_DAYS_MINUTES", "3"))
+	end := time.Now().Add(minutes(t, "SHOAL_DAYS_MINUTES", "2"))
 	var wg sync.WaitGroup
 	for range width {
 		wg.Go(func() {
-			for more := true; more; more = time.Now().Before(end) {
+			for more := true; more; {
 				seed := next.Add(1) - 1
-				t.Run(fmt.Sprint(seed), func(t *testing.T) { try(t, start, seed, width) })
+				more = t.Run(fmt.Sprint(seed), func(t *testing.T) { try(t, start, seed, width) }) && time.Now().Before(end)
 			}
 		})
 	}

@@ -7,10 +7,15 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/shoalnet/shoal/integration/internal/days/play"
 	"github.com/shoalnet/shoal/integration/internal/script"
 	"github.com/shoalnet/shoal/integration/internal/world"
 )
 
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, 6)) }
 
-func TestScenarios(t *testing.T) { testscript.Run(t, script.Params(t.Context(), "testdata")) }
+func TestScenarios(t *testing.T) {
+	params := script.Params(t.Context(), "testdata")
+	params.Cmds["step"] = play.Verb(t.Context())
+	testscript.Run(t, params)
+}

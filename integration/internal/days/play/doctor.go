@@ -42,11 +42,10 @@ func (t *turn) checkDoctor() {
 	}
 	for name, v := range t.now.services {
 		staying := slices.ContainsFunc(v.programs, func(p program) bool { return !t.now.usable(p.node) })
-		// No program listens at a published port.
 		if v.short() {
 			wrong = append(wrong, name)
 		} else if v.paused() || v.canary() != nil || len(v.pending()) > 0 || t.now.hopeless(v) || staying || len(v.Ports) > 0 {
-			doubtful = append(doubtful, name)
+			doubtful = append(doubtful, name) // also for a published port, at which no program listens
 		}
 	}
 	seen := map[string]bool{}

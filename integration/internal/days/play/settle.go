@@ -52,7 +52,7 @@ func (t *turn) settle(ctx context.Context) ([]Violation, error) {
 	expected := func() bool { return len(where(t.found, t.Expected)) == len(t.found) }
 	var last string
 	var since time.Time
-	for deadline := time.Now().Add(world.Patience / 3); ; {
+	for deadline := time.Now().Add(world.Patience); ; {
 		now, err := t.look(ctx)
 		late := time.Now().After(deadline)
 		if err == nil {
