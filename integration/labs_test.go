@@ -20,7 +20,7 @@ func TestContainersOnOneNode(t *testing.T) {
 
 func TestContainersOnTwoNodes(t *testing.T) {
 	t.Parallel()
-	run := inTurns(t, "two", lab.Options{Nodes: 2, Containers: true})
+	run := inTurns(t, "duo", lab.Options{Nodes: 2, Containers: true})
 	run("Containers", testContainers)
 	run("Volumes", testVolumes)
 	run("StackRemovalWhileNodeIsDown", testStackRemovalWhileNodeIsDown)
