@@ -60,11 +60,17 @@ suite_days() {
 
 # --- Tests on this machine's kernel
 
-# control/state starts no goroutine, so the race detector would only make its tests slow.
+# The race detector would only slow down packages without goroutines and locks, the pure state machine, and the tests
+# that read the manual. They have it in unit-long.
 suite_unit() {
-  compile compile_units -race || return
-  without=./control/state units unit -race -short
-  plain tests unit go_test ./control/state . -short
+  local sequential concurrent
+  sequential=$(unit_packages | while read -r dir; do
+    [[ $dir != ./control/state && $dir != ./cmd/shoal ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
+  done)
+  concurrent=$(without=$sequential unit_packages)
+  without=$sequential compile compile_units -race || return
+  without=$sequential units unit -race -short
+  without=$concurrent plain units unit -short
 }
 
 # With the slow tests, and with five times as many cases in property tests.
@@ -77,15 +83,16 @@ units() { # LABEL [FLAG...]
   blind=$(unit_packages | while read -r dir; do
     ! grep -qE '"(go|git)", |x/tools/go/packages"' "$dir"/*.go || echo "$dir"
   done)
-  all=$(unit_packages | grep -vxF -e "$blind" -e "${without:-}") || return
-  beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
+  all=$(unit_packages | grep -vxF -e "$blind") || return
+  [ -z "$blind" ] || beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
   tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
-  finish 1
+  [ -z "$blind" ] || finish 1
 }
 
+# unit_packages prints the packages with unit tests, except those in $without.
 unit_packages() {
   go list -f '{{if or .TestGoFiles .XTestGoFiles}}.{{slice .ImportPath (len .Module.Path)}}{{end}}' ./... |
-    grep -Evx '\./integration(/scenarios|/days)?'
+    grep -Evx '\./integration(/scenarios|/days)?' | grep -vxF -e "${without:-}"
 }
 
 compile_units() { go list "$@" -test -export $(unit_packages) >/dev/null; }
