@@ -47,6 +47,8 @@ type task struct {
 }
 
 func (p *programs) boot(sandboxes runtime.Runtime, volumes *volume.Store) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.Runtime, p.volumes, p.events = sandboxes, volumes, make(chan runtime.Event, 1024)
 }
 
