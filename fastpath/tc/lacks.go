@@ -39,7 +39,7 @@ func CanBypass() bool { return !kernelLacks().Bypass }
 
 // kernelLacks asks the kernel's types and not its version, because vendors add features to old versions.
 var kernelLacks = sync.OnceValue(func() Lacks {
-	types, err := btf.LoadKernelSpec()
+	types, err := kernelTypes.get().Kernel()
 	if err != nil {
 		return Lacks{true, true}
 	}

@@ -121,14 +121,13 @@ type programs struct {
 	constants
 	maps      map[string]*ebpf.Map
 	ofSockets shared
-	types     *btf.Cache
 	loaded    map[string]*ebpf.Program
 	failed    error
 }
 
 func (d *Dataplane) programs(c constants) *programs {
 	c.lacks = d.cfg.Lacks
-	return &programs{constants: c, maps: d.maps, ofSockets: d.shared, types: btf.NewCache(), loaded: map[string]*ebpf.Program{}}
+	return &programs{constants: c, maps: d.maps, ofSockets: d.shared, loaded: map[string]*ebpf.Program{}}
 }
 
 // close releases the programs. Filters and links keep theirs.
@@ -158,12 +157,12 @@ func (ps *programs) get(name string) (*ebpf.Program, error) {
 }
 
 // hasNAT reports whether programs can translate connections. On Linux 6.1 they can't ask themselves.
-func (ps *programs) hasNAT() bool {
+func hasNAT(kernel *btf.Cache) bool {
 	has := func(types *btf.Spec, err error) bool {
 		var fn *btf.Func
 		return err == nil && types.TypeByName("bpf_ct_set_nat_info", &fn) == nil
 	}
-	return has(ps.types.Kernel()) || has(ps.types.Module("nf_nat"))
+	return has(kernel.Kernel()) || has(kernel.Module("nf_nat"))
 }
 
 func (ps *programs) load(name string) error {
@@ -171,13 +170,14 @@ func (ps *programs) load(name string) error {
 	if err != nil {
 		return err
 	}
+	types := kernelTypes.get()
 	maps.DeleteFunc(object.Programs, func(n string, _ *ebpf.ProgramSpec) bool { return n != name })
 	for key, v := range map[string]any{
 		"vxlan": ps.vxlan, "way_out": ps.wayOut, "host_end": ps.hostEnd, "vni": ps.vni, "port": ps.port, "may_send": ps.maySend,
 		"udp_left": ps.udpLeft, "hold": ps.hold, "cookie": ps.cookie,
 		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
-		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": ps.hasNAT(),
+		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": hasNAT(types),
 		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft, "has_ipvs": ps.ipvs,
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
@@ -186,7 +186,7 @@ func (ps *programs) load(name string) error {
 	}
 	existing := maps.Clone(ps.maps)
 	maps.Copy(existing, ps.ofSockets)
-	all, err := ebpf.NewCollectionWithOptions(object, ebpf.CollectionOptions{MapReplacements: existing, Cache: ps.types})
+	all, err := ebpf.NewCollectionWithOptions(object, ebpf.CollectionOptions{MapReplacements: existing, Cache: types})
 	if err != nil {
 		return err
 	}
