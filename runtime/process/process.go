@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -1029,7 +1030,7 @@ func (r *Runtime) Exec(ctx context.Context, id string, s runtime.ExecSpec) (runt
 		copied = make(chan struct{})
 		go func() {
 			defer close(copied)
-			_, _ = io.Copy(s.Stdout, p.tty) // EIO when the last holder closes
+			_, _ = io.Copy(cmp.Or(s.Stdout, io.Discard), p.tty) // EIO when the last holder closes
 		}()
 		if s.Stdin != nil {
 			go func() { _, _ = io.Copy(p.tty, s.Stdin) }()

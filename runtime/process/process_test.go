@@ -524,6 +524,12 @@ func TestExec(t *testing.T) {
 	if out, code := run(runtime.ExecSpec{Command: []string{"no-such"}, Detach: true}); code != 127 || !strings.Contains(out, "not found") {
 		t.Errorf("detached, not found: %q, %d", out, code)
 	}
+	if d, err = f.Exec(f.ctx(), k.ID, runtime.ExecSpec{Command: []string{"no-such"}, Detach: true, TTY: true}); err != nil {
+		t.Fatal(err)
+	}
+	if code, err := d.Wait(); code != 127 || err != nil {
+		t.Errorf("detached, with a terminal and no output, not found: status %d, %v", code, err)
+	}
 	f.eventually("the detached command is the task's own", func() bool {
 		out, _ := f.sh(k, `for p in /proc/[0-9]*; do tr '\0' ' ' < $p/cmdline; awk '/^PPid/ {print $2}' $p/status; done`)
 		return strings.Contains(out, "sleep 4321 1\n")
