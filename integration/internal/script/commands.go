@@ -20,6 +20,9 @@ func (s *scenario) status(argv []string) int {
 		s.Check(err)
 		return 0
 	}
+	if s.Getenv("DOCKER_HOST") == "" { // testscript can't unset a variable
+		argv = append([]string{"env", "-u", "DOCKER_HOST"}, argv...)
+	}
 	const timedOut = 124
 	err := s.Exec("timeout", append([]string{"--kill-after=10", fmt.Sprint(world.Patience.Seconds())}, argv...)...)
 	exit, ok := errors.AsType[*exec.ExitError](err)

@@ -40,7 +40,8 @@ func (r Result) Err() error {
 	return fmt.Errorf("exit status %d: %s", r.Code, strings.TrimSpace(r.Stderr))
 }
 
-// Env returns the variables with which shoal and docker act as root on a node, or as a user.
+// Env returns the variables with which shoal and docker act as root on a node, or as a user. An empty one must be
+// unset: Docker 20.10 ignores its context if DOCKER_HOST exists.
 func (w *World) Env(n *Node, user string) map[string]string {
 	env := map[string]string{
 		"PATH": binaries + ":" + os.Getenv("PATH"), "HOME": filepath.Join(w.Dir, "home", cmp.Or(user, "root")),
@@ -71,7 +72,9 @@ func (w *World) Run(ctx context.Context, c Command) Result {
 	argv := slices.Concat(c.Node.enter, []string{"env"}, c.Args) // env searches the command's own PATH
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	for name, value := range env {
-		cmd.Env = append(cmd.Env, name+"="+value)
+		if value != "" {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
 	}
 	var stdout, stderr strings.Builder
 	cmd.Dir, cmd.Stdout, cmd.Stderr = cmp.Or(c.Dir, w.Dir), &stdout, &stderr
