@@ -38,7 +38,6 @@ func withStackImage(t *testing.T, s site) site {
 // inStack runs a subtest with a stack of its name.
 func (s site) inStack(name string, test func(stackFile)) {
 	s.T.Run(name, func(t *testing.T) {
-		t.Parallel()
 		test(stackFile{site{t, s.Lab}, name, t.TempDir()})
 	})
 }
@@ -132,10 +131,17 @@ func (f stackFile) reads(service, path, want string) {
 // testDeploy: a deploy does what the file says, or nothing.
 func testDeploy(t *testing.T, s site) {
 	withStackImage(t, s)
-	s.inStack("refusals", deployRefusals)
 	s.inStack("ports", deployPorts)
-	s.inStack("status", deployStatus)
 	s.inStack("versions", deployVersions)
+}
+
+// TestDeployPlans has the parts of a deploy that send no packet. The scenarios stack-* are their short form.
+func TestDeployPlans(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := stackLab(t, "dp", lab.Options{})
+	s.inStack("refusals", deployRefusals)
+	s.inStack("status", deployStatus)
 	s.inStack("order", deployOrder)
 	s.inStack("networks", deployNetworks)
 }
@@ -176,7 +182,7 @@ networks:
   local: {driver: bridge}
   own: {attachable: true, labels: {a: b}, driver_opts: {com.docker.network.driver.mtu: "1400"}, ipam: {config: [{subnet: 10.89.0.0/24}]}}`)
 	f.deploy("--dry-run", 0, "it also joins network default")
-	f.ok("node1", "docker -H unix://%s/run/docker.sock stack deploy -d --resolve-image never -c %s networks", f.Nodes()[0].Dir, file)
+	f.ok("node1", "docker -H unix://%s/run/docker.sock stack deploy --resolve-image never -c %s networks", f.Nodes()[0].Dir, file)
 	f.deploy("", 0, "Nothing has changed")
 }
 
@@ -384,7 +390,7 @@ services: {web: {image: "%s/web:1", deploy: {update_config: {monitor: 100ms}, pl
 	f.keeps("web", before)
 
 	// The manager has no copy of the image, so it can't learn the digest without a valid login.
-	f.ok("node1", "%s docker stack deploy -d --with-registry-auth -c %s st", user, file)
+	f.ok("node1", "%s docker stack deploy --with-registry-auth -c %s st", user, file)
 	f.ok("node1", "%s shoal stack deploy -c %s st", user, file)
 	f.keeps("web", before)
 	if image := f.ok("node1", "%s docker service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} st_web", user); !strings.Contains(image, "@sha256:") {
@@ -416,7 +422,7 @@ services: {web: {image: "%s", deploy: {update_config: {monitor: 100ms}, placemen
 	for _, c := range [][2]string{
 		{deploy, "keeps the one that it has"},
 		{"shoal svc update --image " + image + " st_web", "keeps the image that it has"},
-		{docker + " stack deploy -d -c " + file + " st", "could not be accessed"},
+		{docker + " stack deploy -c " + file + " st", "could not be accessed"},
 		{docker + " service update -d --image " + image + " st_web", "could not be accessed"},
 	} {
 		if res := f.on("node1", words(c[0])...); res.code != 0 || !strings.Contains(res.err, c[1]) {
