@@ -75,6 +75,10 @@ func run(m *testing.M) int {
 		fmt.Println("integration: skipped: needs root")
 		return 0
 	}
+	// A short command spends a fifth of its time in its first collections.
+	if err := os.Setenv("GOGC", "400"); err != nil {
+		panic(err)
+	}
 	if bin = os.Getenv("SHOAL_BIN"); bin == "" {
 		tmp, err := os.MkdirTemp("", "shoal-bin.")
 		if err != nil {
@@ -125,8 +129,9 @@ type site struct {
 	*lab.Lab
 }
 
-// forGuest adapts a lab to the VM, if the tests run there.
+// forGuest adapts a lab to the VM, if the tests run there. Everywhere, its agents collect garbage as those of users do.
 func forGuest(o lab.Options) lab.Options {
+	o.AgentEnv = append(o.AgentEnv, "GOGC=100")
 	if inVM {
 		o.AgentEnv = append(o.AgentEnv, probeFactor)
 	}

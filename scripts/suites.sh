@@ -22,8 +22,11 @@ beside_e2e() {
   suite_scenarios
   in_turn true # waits for build_e2e, whose packages the unit tests reuse
   renice -n 5 -p $BASHPID >/dev/null
-  suite_unit || check unit false
-  suite_vm || check vm false
+  units_with_race || check unit false
+  beside suite_vm
+  renice -n 10 -p $BASHPID >/dev/null # these tests fill the time that the guests leave
+  units_without_race || check unit false
+  finish
 }
 
 # --- Checks of the source. Each runs beside the suites that follow, in the time that those leave.
@@ -62,15 +65,17 @@ suite_days() {
 
 # The race detector would only slow down packages without goroutines and locks, the pure state machine, and the tests
 # that read the manual. They have it in unit-long.
-suite_unit() {
-  local sequential concurrent
-  sequential=$(unit_packages | while read -r dir; do
+suite_unit() { units_with_race && units_without_race; }
+units_with_race() {
+  local without
+  without=$(sequential_packages)
+  compile compile_units -race && units unit -race -short
+}
+units_without_race() { without=$(without=$(sequential_packages) unit_packages) plain units unit -short; }
+sequential_packages() {
+  unit_packages | while read -r dir; do
     [[ $dir != ./control/state && $dir != ./cmd/shoal ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
-  done)
-  concurrent=$(without=$sequential unit_packages)
-  without=$sequential compile compile_units -race || return
-  without=$sequential units unit -race -short
-  without=$concurrent plain units unit -short
+  done
 }
 
 # With the slow tests, and with five times as many cases in property tests.
@@ -266,7 +271,6 @@ guests() {
       plain compile go test -c -vet=off -ldflags=-w -o "$work/${job//\//-}.guest" "./$job" || return
   done
   finish # no linter runs beside a guest
-  vm/run "${machine[@]}" -- true >/dev/null || return # fetches the kernel once
   while [ "$1" != -- ]; do first+=("$1"); shift; done
   beside guest "$label" "${first[@]}"
   guest "$label" "${@:2}"
