@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"net/http"
 	"net/netip"
 	"path/filepath"
 	"time"
@@ -60,7 +61,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Log: m.log,
 		Patience: func(usual time.Duration) time.Duration { return m.assigned.Get().Patience(usual) },
 	})
-	m.byID = m.peer.NodesBy(m.directory.ControlAddr)
+	m.byID = &http.Client{Transport: m.directory.PerRun(m.peer.NodesBy(m.directory.ControlAddr).Transport)}
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
 	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(m.cfg.Socket)), "http://shoal",
