@@ -16,6 +16,8 @@ const mostAgain = 5
 type failure struct {
 	Test   string // "PACKAGE TEST"
 	Output string // its first lines
+	// Unended is set if its process crashed or timed out. It doesn't run again, because it may hang again.
+	Unended bool
 }
 
 // top returns the failed test without the names of subtests.
@@ -29,7 +31,7 @@ func (f failure) top() string {
 func (r run) toRepeat() string {
 	var tests []string
 	for _, f := range r.Failures {
-		if line := f.top() + "\n"; len(tests) < mostAgain && !slices.Contains(tests, line) {
+		if line := f.top() + "\n"; !f.Unended && len(tests) < mostAgain && !slices.Contains(tests, line) {
 			tests = append(tests, line)
 		}
 	}
@@ -40,6 +42,8 @@ func (r run) toRepeat() string {
 func (f failure) judge(suite string, runs []run) (label string, isExcused bool) {
 	i := slices.IndexFunc(runs, func(r run) bool { return r.Second && r.Label == suite && slices.Contains(r.Ran, f.top()) })
 	switch cause := excused[f.top()]; {
+	case f.Unended:
+		return "did not end", false
 	case i < 0:
 		return "no second result", false
 	case runs[i].Failed > 0:

@@ -98,7 +98,7 @@ func read(in io.Reader, label string, must rules) run {
 	sc := bufio.NewScanner(in)
 	sc.Buffer(make([]byte, 1<<20), 16<<20)
 	failedIn := map[string]bool{}
-	begun := map[string]bool{} // tests and packages that have not ended
+	begun := map[string]bool{} // tests and packages that have not ended; false: it waits for its turn
 	for sc.Scan() {
 		var e event
 		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
@@ -107,8 +107,8 @@ func read(in io.Reader, label string, must rules) run {
 		}
 		key := e.Package + " " + e.Test
 		switch e.Action {
-		case "start", "run":
-			begun[key] = true
+		case "start", "run", "cont", "pause":
+			begun[key] = e.Action != "pause"
 		case "output", "build-output":
 			if e.Action == "build-output" {
 				key = e.ImportPath
@@ -149,7 +149,7 @@ func read(in io.Reader, label string, must rules) run {
 				c.Failed++
 				failedIn[e.Package] = true
 				fmt.Printf("\n=== FAILED %s %s\n%s\n", e.Package, e.Test, strings.Join(out[key], ""))
-				c.Failures = append(c.Failures, failure{test, strings.Join(out[key][:min(len(out[key]), repeated)], "")})
+				c.Failures = append(c.Failures, failure{Test: test, Output: first(out[key])})
 			case "skip":
 				said := strings.Join(out[key], "")
 				allowed := findAllowed(label, test, said)
@@ -173,8 +173,10 @@ func read(in io.Reader, label string, must rules) run {
 	}
 	// What was killed, or whose machine was, has no end: that is one.
 	for _, key := range slices.Sorted(maps.Keys(begun)) {
-		c.Failed++
-		fmt.Printf("\n=== DID NOT END %s\n%s\n", key, strings.Join(out[key], ""))
+		if c.Failed++; begun[key] {
+			fmt.Printf("\n=== DID NOT END %s\n%s\n", key, strings.Join(out[key], ""))
+			c.Failures = append(c.Failures, failure{Test: strings.TrimPrefix(key, module), Output: first(out[key]), Unended: true})
+		}
 	}
 	for _, name := range must.want {
 		if !slices.ContainsFunc(c.Ran, func(test string) bool { return strings.HasSuffix(test, " "+name) }) {
@@ -194,6 +196,9 @@ func read(in io.Reader, label string, must rules) run {
 	}
 	return c
 }
+
+// first returns the lines of a failure that the summary repeats.
+func first(output []string) string { return strings.Join(output[:min(len(output), repeated)], "") }
 
 // lastMessage returns the last line that a test itself has printed.
 func lastMessage(output []string) string {

@@ -31,6 +31,24 @@ func TestWhatDoesNotEndHasFailed(t *testing.T) {
 	}
 }
 
+// TestCrashIsInTheSummary, without the tests that only waited for their turn.
+func TestCrashIsInTheSummary(t *testing.T) {
+	r := read(strings.NewReader(`{"Action":"run","Package":"p","Test":"TestWaits"}
+{"Action":"pause","Package":"p","Test":"TestWaits"}
+{"Action":"run","Package":"p","Test":"TestCrashes"}
+{"Action":"output","Package":"p","Test":"TestCrashes","Output":"SIGSEGV"}
+`), "unit", rules{})
+	results, _ := json.Marshal(r)
+	var text strings.Builder
+	ok, err := summarize(&text, bytes.NewReader(results), false)
+	if got := text.String(); ok || err != nil || !strings.Contains(got, "TestCrashes (did not end)\nSIGSEGV") || strings.Contains(got, "TestWaits") {
+		t.Errorf("passed: %t, %v:\n%s", ok, err, got)
+	}
+	if r.toRepeat() != "" {
+		t.Errorf("it runs again: %s", r.toRepeat())
+	}
+}
+
 // counts returns how many tests passed, failed and were skipped.
 func counts(r run) [3]int { return [3]int{r.Passed, r.Failed, r.Skipped} }
 
