@@ -20,12 +20,10 @@ suite_short() {
 }
 beside_e2e() {
   suite_scenarios
-  in_turn true # waits for build_e2e, whose packages the unit tests reuse
+  beside suite_vm # a guest is one long job for one core, so it must not come last
+  in_turn true    # waits for build_e2e, whose packages the unit tests reuse
   renice -n 5 -p $BASHPID >/dev/null
-  units_with_race || check unit false
-  beside suite_vm
-  renice -n 10 -p $BASHPID >/dev/null # these tests fill the time that the guests leave
-  units_without_race || check unit false
+  suite_unit || check unit false
   finish
 }
 
@@ -65,17 +63,15 @@ suite_days() {
 
 # The race detector would only slow down packages without goroutines and locks, the pure state machine, and the tests
 # that read the manual. They have it in unit-long.
-suite_unit() { units_with_race && units_without_race; }
-units_with_race() {
-  local without
-  without=$(sequential_packages)
-  compile compile_units -race && units unit -race -short
-}
-units_without_race() { without=$(without=$(sequential_packages) unit_packages) plain units unit -short; }
-sequential_packages() {
-  unit_packages | while read -r dir; do
+suite_unit() {
+  local sequential concurrent
+  sequential=$(unit_packages | while read -r dir; do
     [[ $dir != ./control/state && $dir != ./cmd/shoal ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
-  done
+  done)
+  concurrent=$(without=$sequential unit_packages)
+  without=$sequential compile compile_units -race || return
+  without=$sequential units unit -race -short
+  without=$concurrent plain units unit -short
 }
 
 # With the slow tests, and with five times as many cases in property tests.
@@ -83,7 +79,8 @@ suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 
 units() { # LABEL [FLAG...]
   # Those that take longest go first, else the last of them runs alone at the end.
-  local first='^\./(control|fastpath/tc|ingress/nft|overlay/vxlan|runtime/process|vip/nft)$' all blind
+  local first='^\./(control|control/state|dataplane|dns|fastpath/tc|gossip|(ingress|vip)/nft|overlay/vxlan|runtime/process|spec|stack)$'
+  local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do
     ! grep -qE '"(go|git)", |x/tools/go/packages"' "$dir"/*.go || echo "$dir"
