@@ -6,11 +6,11 @@ import (
 	"maps"
 	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -73,7 +73,7 @@ func TestAssignmentsOfALargeCluster(t *testing.T) {
 }
 
 func TestLeaderLooksAtSilentMachines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		// The first reports. The second has no agent, and the third no machine.
 		nodes := []spec.Node{numberedNode(1), numberedNode(2), numberedNode(3)}
 		present := func(_ context.Context, at netip.AddrPort) bool { return at.Addr() == nodes[1].Addr }

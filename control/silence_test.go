@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -55,7 +55,7 @@ func TestReportPace(t *testing.T) {
 
 // TestDeadAmongManyLate: machines that respond don't keep the leader from looking at others.
 func TestDeadAmongManyLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var ms machines
 		defer ms.wg.Wait()

@@ -7,10 +7,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 func TestGoneVIPsAreHandledTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		g, calls := newGoneVIPs(), make(chan []netip.Addr, 1000)
 		go g.run(t.Context(), func(_ context.Context, vips map[string][]netip.Addr) {
 			calls <- vips["app"]

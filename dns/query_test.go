@@ -9,10 +9,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	mdns "github.com/miekg/dns"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 // The tests of this file that use a fakeNet run on synctest's clock, so the machine's load doesn't
@@ -117,7 +118,7 @@ func TestSettledNamesNoTimeInThePast(t *testing.T) {
 // TestSilentResolversAreWaitedFor until the question's end, also once they are known to be silent.
 func TestSilentResolversAreWaitedFor(t *testing.T) {
 	for _, resolvers := range []string{"s", "ss", "cs", "sc"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubbletest.Run(t, func(t *testing.T) {
 			n := newFakeNet(t, maxSockets)
 			for range 6 {
 				start := time.Now()
@@ -140,7 +141,7 @@ func TestOneGoodResolverAnswersABurst(t *testing.T) {
 		{"sl", maxSockets, mdns.RcodeSuccess}, {"sn", maxSockets, mdns.RcodeNameError}, {"ssg", 2048, mdns.RcodeSuccess},
 		{"wn", maxSockets, mdns.RcodeSuccess},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubbletest.Run(t, func(t *testing.T) {
 			if got := newFakeNet(t, tc.sockets).burst(tc.resolvers, "test", names); got[tc.rcode] != names {
 				t.Errorf("%+v: rcodes %v", tc, got)
 			}
@@ -150,7 +151,7 @@ func TestOneGoodResolverAnswersABurst(t *testing.T) {
 
 // TestAMuteResolverGetsPartOfAFlood, and all questions again once it answers.
 func TestAMuteResolverGetsPartOfAFlood(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newFakeNet(t, maxSockets)
 		if got := n.burst("sg", "test", taskForwards); got[mdns.RcodeSuccess] != taskForwards || n.silent.Load() > taskForwards/2 {
 			t.Errorf("rcodes %v, and the silent resolver got %d questions", got, n.silent.Load())
@@ -165,7 +166,7 @@ func TestAMuteResolverGetsPartOfAFlood(t *testing.T) {
 
 // TestFloodsLeaveSocketsForOthers: tasks whose only resolver is silent want more than there are.
 func TestFloodsLeaveSocketsForOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newFakeNet(t, 512)
 		var floods sync.WaitGroup
 		defer floods.Wait()
@@ -184,7 +185,7 @@ func TestFloodsLeaveSocketsForOthers(t *testing.T) {
 
 // TestAQuestionThatWasNeverSent fails like any other when its time in the queue is over.
 func TestAQuestionThatWasNeverSent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newFakeNet(t, maxSockets)
 		n.dialTime = time.Second
 		if got := n.burst("g", "test", 10); got[mdns.RcodeSuccess] != 4 || got[mdns.RcodeServerFailure] != 6 {

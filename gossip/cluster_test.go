@@ -16,10 +16,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/shoalnet/shoal/gossip/gossiptest"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 // inVirtualTime runs a test with a clock that advances only while all its goroutines wait. Its waits then take no
 // time, and a busy machine makes no timer expire.
 func inVirtualTime(t *testing.T, test func(*testing.T)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // for memberlist's last goroutines
 		test(t)
 	})

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -31,7 +31,7 @@ func TestManyNodes(t *testing.T) {
 			t.Fatalf("SHOAL_GOSSIP_NODES=%s: want a number, of five or more", s)
 		}
 	}
-	synctest.Test(t, func(t *testing.T) { manyNodes(t, nodes) })
+	bubbletest.Run(t, func(t *testing.T) { manyNodes(t, nodes) })
 }
 
 func manyNodes(t *testing.T, nodes int) {

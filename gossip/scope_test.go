@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -27,7 +27,7 @@ type scopedCluster struct {
 
 func inScopedCluster(t *testing.T, nodes int, hosts map[string][]int, test func(*testing.T, *scopedCluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(10 * time.Second) }) // for memberlist's last goroutines
 		c := &scopedCluster{cluster: newCluster(t, Tuning{TombstoneMax: 4}), hosts: hosts}
 		c.net.SetDelay(2 * time.Millisecond)

@@ -3,12 +3,13 @@ package sleep
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 func TestFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		start := time.Now()

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
@@ -20,6 +19,7 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	shoal "github.com/shoalnet/shoal/runtime"
 )
 
@@ -173,7 +173,7 @@ func TestTakeFromNodes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) {
+			bubbletest.Run(t, func(t *testing.T) {
 				store, err := local.NewStore(dir)
 				if err != nil {
 					t.Fatal(err)

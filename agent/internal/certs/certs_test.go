@@ -18,6 +18,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -104,7 +105,7 @@ func held(k *Keeper) (text string) {
 }
 
 func TestFollowsChangesAndOutlastsAReboot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newNode(t)
 		k := n.keeper(t)
 		if k.Current() != nil {
@@ -145,7 +146,7 @@ func TestFollowsChangesAndOutlastsAReboot(t *testing.T) {
 }
 
 func TestAutolockKeepsKeysOffTheDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newNode(t)
 		go n.keeper(t).Run(t.Context())
 		n.send(5, true, map[string]string{"a": "1"})
@@ -160,7 +161,7 @@ func TestAutolockKeepsKeysOffTheDisk(t *testing.T) {
 }
 
 func TestAsksNothingWithoutRoutes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newNode(t)
 		n.assigned.Load().Services = nil
 		go n.keeper(t).Run(t.Context())
@@ -171,7 +172,7 @@ func TestAsksNothingWithoutRoutes(t *testing.T) {
 }
 
 func TestRequestsForChallengesShareCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newNode(t)
 		k := n.keeper(t)
 		var requests sync.WaitGroup

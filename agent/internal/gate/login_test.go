@@ -5,10 +5,10 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -83,7 +83,7 @@ func TestLogout(t *testing.T) {
 		"no leader":       {changes{s: leader(""), 9 * s: leader("")}, 21 * s},
 		"new leader":      {changes{s: leader(""), 20 * s: leader("n2")}, never},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubbletest.Run(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), never)
 			defer cancel()
 			f, began := newFollower(c.plan), time.Now()
@@ -100,7 +100,7 @@ func TestLogout(t *testing.T) {
 }
 
 func TestLoginWaitsForNewKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		const arrives = newKeyWait * 3 / 2
 		f, began := newFollower(changes{arrives: keyFor(time.Hour)}), time.Now()
 		for _, want := range []time.Duration{newKeyWait, arrives} {

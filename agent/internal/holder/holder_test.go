@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/announce"
 	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -132,7 +133,7 @@ func (n *node) expect(t *testing.T, after time.Duration, want int) {
 }
 
 func TestLifeOfAddresses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "holders.json")
 		n := newNode(t, 0, file)
 		if n.expect(t, time.Minute, 0); n.reads != 1 {
@@ -169,7 +170,7 @@ func TestLifeOfAddresses(t *testing.T) {
 }
 
 func TestKernelRefuses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newNode(t, 1, "")
 		n.with(func() { n.refuses = errors.New("permission denied") })
 		n.expect(t, 2*time.Second, 0)
@@ -183,7 +184,7 @@ func TestKernelRefuses(t *testing.T) {
 }
 
 func TestOnlyNewMessagesOfNodesCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		n := newNode(t, 1, "")
 		n.expect(t, 2*time.Second, 1)
 		say := func(node string, stamp int64, s election.Status) {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
 
@@ -28,7 +28,7 @@ func (h *hasty) SyncVolumes(context.Context, *connect.Request[shoalv1.SyncVolume
 
 func TestTheSameCallIsNotRepeatedAtOnce(t *testing.T) {
 	for _, err := range []error{nil, connect.NewError(connect.CodeCanceled, errors.New("the leader stops"))} {
-		synctest.Test(t, func(t *testing.T) {
+		bubbletest.Run(t, func(t *testing.T) {
 			managers := &hasty{err: err}
 			m := New(Config{Store: &volume.Store{Dir: t.TempDir()}, Managers: managers, Checkpoint: func() {}, Log: slog.New(slog.DiscardHandler)})
 			m.Changed(2)

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"io"
 	"testing"
-	"testing/synctest"
 
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -30,7 +30,7 @@ func (c *caller) Receive() (req *shoalv1.VolumeReadRequest, err error) {
 func (c *caller) Send(*shoalv1.VolumeReadResponse) error { c.answers++; return nil }
 
 func TestOnlyTheTargetReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		store := &volume.Store{Dir: t.TempDir()}
 		_, _, err1 := store.Create("pg", nil, "")
 		_, _, err2 := store.Create("other", nil, "")

@@ -4,10 +4,10 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 func start(t *testing.T, argv ...string) *exec.Cmd {
@@ -35,7 +35,7 @@ func TestASleeperIsCalm(t *testing.T) {
 func TestASpinnerIsNamed(t *testing.T) {
 	const window, windows = 20 * time.Millisecond, 3
 	pid := start(t, "sh", "-c", "while :; do :; done").Process.Pid
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		go func() {
 			time.Sleep(window / 2)
 			for i := range windows {

@@ -6,11 +6,11 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -186,6 +186,6 @@ func TestRun(t *testing.T) {
 			w.expect(t, Options{}, nil)
 		},
 	} {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newWorld()) }) })
+		t.Run(name, func(t *testing.T) { bubbletest.Run(t, func(t *testing.T) { test(t, newWorld()) }) })
 	}
 }
