@@ -1,8 +1,10 @@
 package server
 
 import (
+	"errors"
 	"io"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 )
@@ -47,8 +49,9 @@ func (b *clientBody) Read(p []byte) (int, error) {
 		b.mu.Unlock()
 		return 0, http.ErrBodyReadAfterClose
 	}
+	due := time.Now().Add(b.x.cfg.Limits.Stall)
 	if b.started = true; b.limited {
-		b.setDeadline(time.Now().Add(b.x.cfg.Limits.Stall))
+		b.setDeadline(due)
 	}
 	b.mu.Unlock()
 
@@ -57,6 +60,10 @@ func (b *clientBody) Read(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stopped {
+		// net/http cancels the context when the limit is over, so stop can come first.
+		if b.limited && errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(due) {
+			b.end = err
+		}
 		return n, err
 	}
 	if b.end = err; b.limited && (err == nil || err == io.EOF) {

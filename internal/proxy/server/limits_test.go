@@ -47,6 +47,7 @@ func TestStalledBody(t *testing.T) {
 		r.set(r.origin("a"))
 		for _, size := range []int64{9, 1 << 20, -1} {
 			in, out := io.Pipe()
+			defer time.AfterFunc(patience, func() { out.Close() }).Stop() // a client without an answer waits for its body
 			req := must(http.NewRequest("POST", "https://shop.test/", in))
 			req.ContentLength = size
 			if res := r.read(r.client(version).Do(req)); res.StatusCode != 408 {
