@@ -335,7 +335,7 @@ func (s site) eventually(d time.Duration, fn func() error) {
 			s.Fatalf("after %s: %v", d, err)
 		}
 		// Most checks start a program, so long waits look less often.
-		time.Sleep(min(20*time.Millisecond+time.Since(begun)/8, slow(300*time.Millisecond)))
+		time.Sleep(min(40*time.Millisecond+time.Since(begun)/4, slow(400*time.Millisecond)))
 	}
 }
 

@@ -19,9 +19,9 @@ suite_short() {
   in_turn build_e2e && suite_e2e && finish
 }
 beside_e2e() {
-  suite_scenarios
   beside suite_vm # a guest is one long job for one core, so it must not come last
-  in_turn true    # waits for build_e2e, whose packages the unit tests reuse
+  suite_scenarios
+  in_turn true # waits for build_e2e, whose packages the unit tests reuse
   renice -n 5 -p $BASHPID >/dev/null
   suite_unit || check unit false
   finish
@@ -69,17 +69,17 @@ suite_unit() {
     [[ $dir != ./control/state && $dir != ./cmd/shoal ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
   done)
   concurrent=$(without=$sequential unit_packages)
-  without=$sequential compile compile_units -race || return
-  without=$sequential units unit -race -short
   without=$concurrent plain units unit -short
+  without=$sequential compile compile_units -race && without=$sequential units unit -race -short
 }
 
 # With the slow tests, and with five times as many cases in property tests.
 suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 
 units() { # LABEL [FLAG...]
-  # Those that take longest go first, else the last of them runs alone at the end.
-  local first='^\./(control|control/state|dataplane|dns|fastpath/tc|gossip|(ingress|vip)/nft|overlay/vxlan|runtime/process|spec|stack)$'
+  # Those that wait longest go first, else the last of them runs alone at the end.
+  local first='^\./(client|control|fastpath/tc|(ingress|vip)/nft|overlay/vxlan|runtime/process|ui'
+  first+='|agent|agent/internal/runner|dns|gossip|internal/proxy/server|stack)$'
   local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do
@@ -87,7 +87,7 @@ units() { # LABEL [FLAG...]
   done)
   all=$(unit_packages | grep -vxF -e "$blind") || return
   [ -z "$blind" ] || beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
-  tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
+  tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 6 "${@:2}"
   [ -z "$blind" ] || finish 1
 }
 
