@@ -61,12 +61,12 @@ suite_days() {
 
 # --- Tests on this machine's kernel
 
-# The race detector would only slow down packages without goroutines and locks, the pure state machine, and the tests
+# The race detector would only slow down packages without goroutines and locks, those that only compute, and the tests
 # that read the manual. They have it in unit-long.
 suite_unit() {
   local sequential concurrent
   sequential=$(unit_packages | while read -r dir; do
-    [[ $dir != ./control/state && $dir != ./cmd/shoal ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
+    [[ ! $dir =~ ^\./(control/state|spec|stack|cmd/shoal)$ ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
   done)
   concurrent=$(without=$sequential unit_packages)
   without=$concurrent plain units unit -short
@@ -78,8 +78,8 @@ suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 
 units() { # LABEL [FLAG...]
   # Those that wait longest go first, else the last of them runs alone at the end.
-  local first='^\./(client|control|fastpath/tc|(ingress|vip)/nft|overlay/vxlan|runtime/process|ui'
-  first+='|agent|agent/internal/runner|dns|gossip|internal/proxy/server|stack)$'
+  local first='^\./(client|control|control/state|fastpath/tc|(ingress|vip)/nft|overlay/vxlan|runtime/process|ui'
+  first+='|agent|agent/internal/runner|dataplane|dns|gossip|internal/proxy/server)$'
   local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do
@@ -87,7 +87,7 @@ units() { # LABEL [FLAG...]
   done)
   all=$(unit_packages | grep -vxF -e "$blind") || return
   [ -z "$blind" ] || beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
-  tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 6 "${@:2}"
+  tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
   [ -z "$blind" ] || finish 1
 }
 
