@@ -170,7 +170,7 @@ func grant(g *generator) {
 // touchVolume has a team use the other's volume.
 func (g *generator) touchVolume(v string) {
 	team := rival(v)
-	guest := fmt.Sprintf("svc create --name=%s_guest --mount=source=%s,target=/data,readonly "+
+	guest := fmt.Sprintf("svc create --name=%s_guest --network=none --mount=source=%s,target=/data,readonly "+
 		"--mount=type=bind,source=%s,target=/witness,readonly --env=%s --env=ROLE=%s --env=DATA=ro --env=VOLUME=%[2]s %[6]s",
 		team, v, WitnessDir, strings.Join(identity, " --env="), Reader, Image(team))
 	g.step("as=%s shoal %s", team, pick(g, guest, "volume export --node=@"+v+" "+v, "volume move "+v+" @"+v+"+1",
