@@ -31,7 +31,7 @@ type event struct {
 
 // repeated is how many of a failure's first lines the summary repeats. They have the cause, and CI keeps only the end
 // of the output.
-const repeated = 25
+const repeated = 15
 
 const module = "github.com/shoalnet/shoal/"
 
