@@ -170,9 +170,10 @@ func threeTier(s site, args ...string) {
 		t.Errorf("lb resolves database: %+v", r)
 	}
 	s.ok("node1", "shoal svc rm app1")
+	// The removal resets nginx's connections to app1, so an answer that is under way can break off.
 	s.eventually(10*time.Second, func() error {
-		if got := s.ok("node3", "curl -s -m 5 localhost:8081/"); !strings.Contains(got, `"app2-`) {
-			return errf("%s", got)
+		if r := s.on("node3", "curl", "-sS", "-m", "5", "localhost:8081/"); r.code != 0 || !strings.Contains(r.out, `"app2-`) {
+			return errf("%+v", r)
 		}
 		return nil
 	})
