@@ -46,10 +46,12 @@ func LockDir(dir string) (*DirLock, error) {
 	return l, nil
 }
 
-// Close gives the directory up.
+// Close gives the directory up. Closing the files alone would leave their locks to a child that is just starting.
 func (l *DirLock) Close() {
-	l.dir.Close()
-	if l.file != nil {
-		l.file.Close()
+	for _, f := range []*os.File{l.dir, l.file} {
+		if f != nil {
+			_ = unix.Flock(int(f.Fd()), unix.LOCK_UN)
+			f.Close()
+		}
 	}
 }

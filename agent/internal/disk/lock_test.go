@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -36,4 +37,25 @@ func TestLockDir(t *testing.T) {
 		}
 		l.Close()
 	}
+}
+
+// A child has its parent's files from its fork to its exec.
+func TestCloseWhileAChildHasTheFiles(t *testing.T) {
+	dir := t.TempDir()
+	l, err := LockDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range []*os.File{l.dir, l.file} {
+		inherited, err := syscall.Dup(int(f.Fd()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer os.NewFile(uintptr(inherited), f.Name()).Close()
+	}
+	l.Close()
+	if l, err = LockDir(dir); err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
 }
