@@ -15,7 +15,7 @@ const mostAgain = 5
 // failure is a failed test or subtest.
 type failure struct {
 	Test   string // "PACKAGE TEST"
-	Output string // its first lines
+	Output string // its first and last lines
 	// Unended is set if its process crashed or timed out. It doesn't run again, because it may hang again.
 	Unended bool
 }

@@ -29,9 +29,9 @@ type event struct {
 	Elapsed                                   float64
 }
 
-// repeated is how many of a failure's first lines the summary repeats. They have the cause, and CI keeps only the end
-// of the output.
-const repeated = 15
+// repeated is how many lines of each end of a failure the summary repeats. CI keeps only the end of the output.
+// A test names the cause first, and a scenario last.
+const repeated = 7
 
 const module = "github.com/shoalnet/shoal/"
 
@@ -149,7 +149,7 @@ func read(in io.Reader, label string, must rules) run {
 				c.Failed++
 				failedIn[e.Package] = true
 				fmt.Printf("\n=== FAILED %s %s\n%s\n", e.Package, e.Test, strings.Join(out[key], ""))
-				c.Failures = append(c.Failures, failure{Test: test, Output: first(out[key])})
+				c.Failures = append(c.Failures, failure{Test: test, Output: excerpt(out[key])})
 			case "skip":
 				said := strings.Join(out[key], "")
 				allowed := findAllowed(label, test, said)
@@ -175,7 +175,7 @@ func read(in io.Reader, label string, must rules) run {
 	for _, key := range slices.Sorted(maps.Keys(begun)) {
 		if c.Failed++; begun[key] {
 			fmt.Printf("\n=== DID NOT END %s\n%s\n", key, strings.Join(out[key], ""))
-			c.Failures = append(c.Failures, failure{Test: strings.TrimPrefix(key, module), Output: first(out[key]), Unended: true})
+			c.Failures = append(c.Failures, failure{Test: strings.TrimPrefix(key, module), Output: excerpt(out[key]), Unended: true})
 		}
 	}
 	for _, name := range must.want {
@@ -197,8 +197,14 @@ func read(in io.Reader, label string, must rules) run {
 	return c
 }
 
-// first returns the lines of a failure that the summary repeats.
-func first(output []string) string { return strings.Join(output[:min(len(output), repeated)], "") }
+// excerpt returns the lines of a failure that the summary repeats.
+func excerpt(output []string) string {
+	lines := slices.DeleteFunc(slices.Clone(output), func(l string) bool { return strings.HasPrefix(l, "=== ") })
+	if len(lines) > 2*repeated {
+		lines = slices.Replace(lines, repeated, len(lines)-repeated, "    …\n")
+	}
+	return strings.Join(lines, "")
+}
 
 // lastMessage returns the last line that a test itself has printed.
 func lastMessage(output []string) string {

@@ -194,3 +194,14 @@ func TestSummaryHasTimes(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestExcerptHasBothEnds(t *testing.T) {
+	output := []string{"=== RUN   TestA\n", "a_test.go:9: got 1\n"}
+	for range 100 {
+		output = append(output, "a log\n")
+	}
+	got := excerpt(append(output, "FAIL: a.txtar:18\n"))
+	if !strings.HasPrefix(got, "a_test.go:9: got 1\n") || !strings.HasSuffix(got, "FAIL: a.txtar:18\n") || strings.Count(got, "\n") != 15 {
+		t.Errorf("got:\n%s", got)
+	}
+}
