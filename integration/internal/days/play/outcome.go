@@ -21,7 +21,8 @@ import (
 // This file checks that the managers have stored what the command said, and nothing else (promise 3).
 
 // admitsChange matches the errors that say that something has changed, or may have.
-var admitsChange = regexp.MustCompile(`paused|rolled back|exists, but|gets no new tasks, but|is unknown whether|may or may not have been made`)
+var admitsChange = regexp.MustCompile(`paused|rolled back|exists, but|gets no new tasks, but|doesn't get its share|` +
+	`is unknown whether|may or may not have been made`)
 
 // names reports whether the command is about a service, or about its stack.
 func (t *turn) names(service string) bool {
