@@ -142,18 +142,8 @@ func TestMoveSurvivesDeaths(t *testing.T) {
 	for _, phase := range []string{spec.MoveCopying, spec.MoveStopping, spec.MoveFinishing, spec.MoveStarting, spec.MoveRemoving} {
 		for _, victim := range []string{"n1", "n2"} {
 			t.Run(phase+"/"+victim, func(t *testing.T) {
-				d := newDisks(t, 3)
-				id := d.database("db", 1)
-				d.must(Command{MoveVolume: &MoveVolume{ID: d.id("move"), Name: "data", To: "n2"}})
-				for i := 0; d.lastMove().Phase != phase; i++ {
-					if i > 100 {
-						t.Fatalf("%+v", d.lastMove())
-					}
-					if d.round(); d.lastMove().Phase != phase {
-						d.write(d.named("n1"))
-						d.sync(d.named("n2"))
-					}
-				}
+				d := movedUntil(t, phase)
+				id := d.s.svcNames["db"]
 				d.down(d.named(victim))
 				d.rest()
 				d.wantAll(id)
@@ -268,4 +258,21 @@ func TestNoRowIsLost(t *testing.T) {
 		d.wantWarnings()
 		d.checkReplay(len(d.log) / 2)
 	})
+}
+
+func TestDrainMovesOneVolumeAtATime(t *testing.T) {
+	d := newDisks(t, 2)
+	d.avail(d.named("n2"), spec.AvailabilityPause)
+	id := d.database("ring", 3, perSlot)
+	d.avail(d.named("n2"), spec.AvailabilityActive)
+	d.avail(d.named("n1"), spec.AvailabilityDrain)
+	for i := 0; d.turn() && i < 300; i++ {
+		copying := slices.DeleteFunc(d.s.Moves(), func(m spec.VolumeMove) bool { return !m.Active() || m.Phase == spec.MoveStarting })
+		if len(copying) > 1 {
+			t.Fatalf("%+v", copying)
+		}
+	}
+	if d.wantAll(id); d.spread(id)["n2"] != 3 {
+		t.Errorf("the replicas aren't on n2:\n%s", d.dump())
+	}
 }

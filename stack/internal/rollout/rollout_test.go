@@ -2,11 +2,14 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
 	"testing"
 	"time"
+
+	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
@@ -48,6 +51,8 @@ type world struct {
 	lives    map[string]life
 	changed  map[string]time.Duration
 	warnings []string
+	// report, if set, can change each report, or fail in its place.
+	report func(age time.Duration, now *shoalv1.WatchResponse) error
 }
 
 func newWorld() *world {
@@ -78,6 +83,9 @@ func (w *world) Next(context.Context) (*shoalv1.WatchResponse, error) {
 		out.Services = append(out.Services, s)
 		out.Tasks = append(out.Tasks, &shoalv1.Task{Id: fmt.Sprint(name, attempt), Name: name + ".1", Service: name, Slot: 1, Attempt: attempt,
 			Desired: spec.DesiredRunning, Status: &shoalv1.TaskStatus{State: state.String(), AtMs: time.Now().UnixMilli()}})
+	}
+	if w.report != nil {
+		return out, w.report(time.Since(w.began), out)
 	}
 	return out, nil
 }
@@ -187,5 +195,55 @@ func TestRun(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { bubbletest.Run(t, func(t *testing.T) { test(t, newWorld()) }) })
+	}
+}
+
+func TestRunWithOddReports(t *testing.T) {
+	const s = time.Second
+	away := connect.NewError(connect.CodeUnavailable, errors.New("no leader"))
+	// until changes the reports for a while.
+	until := func(d time.Duration, change func(*shoalv1.WatchResponse) error) func(time.Duration, *shoalv1.WatchResponse) error {
+		return func(age time.Duration, now *shoalv1.WatchResponse) error {
+			if age >= d {
+				return nil
+			}
+			return change(now)
+		}
+	}
+	health := func(h string) func(*shoalv1.WatchResponse) error {
+		return func(now *shoalv1.WatchResponse) error { now.Tasks[0].Status.Health = h; return nil }
+	}
+	for name, c := range map[string]struct {
+		report  func(time.Duration, *shoalv1.WatchResponse) error
+		web     int // the second of its change; 0: never
+		failure []string
+	}{
+		"running but unhealthy":   {report: until(30*s, health(spec.HealthUnhealthy)), web: 30},
+		"running but not checked": {report: until(30*s, health(spec.HealthStarting)), web: 30},
+		"older than the change": {report: until(30*s, func(now *shoalv1.WatchResponse) error {
+			now.Services[0] = &shoalv1.Service{Id: "db", Version: 1, Spec: now.Services[0].Spec}
+			return nil
+		}), web: 30},
+		"never listed": {report: until(time.Hour, func(now *shoalv1.WatchResponse) error { now.Services = nil; return nil }),
+			failure: []string{"service db was removed in the meantime"}},
+		"the managers stay away": {report: until(time.Hour, func(*shoalv1.WatchResponse) error { return away }),
+			failure: []string{"the progress of the services is unknown: no leader", "not deployed: web: deploy again"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubbletest.Run(t, func(t *testing.T) {
+				w := newWorld()
+				w.add("db", "", always(spec.TaskRunning)).Version = 2
+				w.add("web", "", always(spec.TaskRunning), Need{Service: "db", Condition: Healthy})
+				w.report = c.report
+				changed := map[string]int{"db": 0}
+				if c.web > 0 {
+					changed["web"] = c.web
+				}
+				w.expect(t, Options{}, changed, c.failure...)
+				if took := time.Since(w.began); took > stallTimeout+5*s {
+					t.Errorf("it took %s", took)
+				}
+			})
+		})
 	}
 }
