@@ -624,3 +624,18 @@ func TestTemplatesNeedTheirNode(t *testing.T) {
 		t.Error("want level 5 of the node")
 	}
 }
+
+// A paused node keeps its task of a global service, and gets no new one.
+func TestGlobalServiceWantsNoTaskOnAPausedNode(t *testing.T) {
+	c := newCluster(t)
+	nodes := c.joinAll(3)
+	c.avail(nodes[0], spec.AvailabilityPause)
+	sp := svcSpec("agent", 0)
+	sp.Mode = spec.ModeGlobal
+	id := c.service(sp).ID
+	c.settle()
+	c.avail(nodes[1], spec.AvailabilityPause)
+	if c.settle(); c.s.Desired(id) != 2 || len(c.live(id)) != 2 {
+		t.Errorf("%d are wanted:\n%s", c.s.Desired(id), c.dump())
+	}
+}
