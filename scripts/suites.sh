@@ -203,7 +203,7 @@ tests_calling() {
 }
 
 # --- Tests in QEMU guests, for what this machine's kernel may lack: IPVS, SCTP, WireGuard, NFS and AppArmor.
-# A job is DIRECTORY:TESTS[:SUBTESTS]. TESTS are names, or nothing for all. SUBTESTS is a pattern.
+# A job is DIRECTORY:TESTS[:SUBTESTS]. TESTS are names, a pattern with [], or nothing for all. SUBTESTS is a pattern.
 
 suite_vm() {
   guests vm \
@@ -238,20 +238,21 @@ ingress_tests='TestIngress TestSamePort TestBulk TestEnds TestLocalAndHost TestN
 ingress_tests+=' TestFloatingPorts TestHandover TestEgress'
 
 # The data path on Debian's kernels, over virtio-net: see docs/vms.md. kernels:6.12 runs one kernel. kernels:6.12/cluster
-# runs only its end-to-end tests, and kernels:6.12/rest the others.
+# runs only its end-to-end tests, kernels:6.12/fast those of the fast path, and kernels:6.12/rest the others.
 suite_kernels() {
   local kernels parts kernel part machine minutes=60
   IFS=/ read -r kernels parts <<<"${1:-${KERNELS:-6.1 6.12}}"
   for kernel in $kernels; do
     machine=(--kernel "$kernel" --cables 4)
-    for part in ${parts:-cluster rest}; do case $part in
+    for part in ${parts:-cluster fast rest}; do case $part in
       cluster) # TestFullConntrack changes a limit of its machine, and so comes last.
         slow guests "kernel-$kernel" \
           'integration:TestDefaults' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
+      fast) slow guests "kernel-$kernel" 'fastpath/tc:Test[A-P].*' -- 'fastpath/tc:Test[^A-P].*';;
       rest)
-        slow guests "kernel-$kernel" 'fastpath/tc' -- \
-          'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted' "ingress/nft:$ingress_tests:^ipvs\$";;
-      *) echo "test: unknown part kernels:$kernel/$part: use cluster or rest" >&2; false;;
+        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted' -- \
+          "ingress/nft:$ingress_tests:^ipvs\$";;
+      *) echo "test: unknown part kernels:$kernel/$part: use cluster, fast or rest" >&2; false;;
     esac || return; done
   done
 }
@@ -283,7 +284,7 @@ guest() {
   for job; do
     IFS=: read -r dir names subtests <<<"$job"
     touch "$out/$((++n))" # the guest may have ended before the job
-    want=$names tests "$label" guest_test "./$dir" '' "$out/$n" "$subtests"
+    want=${names/*\[*/} tests "$label" guest_test "./$dir" '' "$out/$n" "$subtests"
   done
 }
 
