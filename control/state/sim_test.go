@@ -188,17 +188,23 @@ func (c *cluster) apply(cmd Command) Result {
 	r := c.s.Apply(c.first+uint64(len(c.log)), cmd)
 	if c.strict {
 		if r.Err != nil {
-			c.s.index--
-			if after := c.snapshot(); !bytes.Equal(before, after) {
-				c.Fatalf("%s was refused (%v) and changed\n%s\nto\n%s", b, r.Err, before, after)
-			}
-			c.s.index++
+			c.wantUnchanged(before, fmt.Sprintf("%s was refused (%v) and", b, r.Err))
 		}
 		checkInvariants(c, c.s)
 		c.checkShown()
 		c.checkTold()
 	}
 	return r
+}
+
+// wantUnchanged fails if the last command has changed more than the index. before is the snapshot before it.
+func (c *cluster) wantUnchanged(before []byte, command string) {
+	c.Helper()
+	c.s.index--
+	if after := c.snapshot(); !bytes.Equal(before, after) {
+		c.Fatalf("%s changed\n%s\nto\n%s", command, before, after)
+	}
+	c.s.index++
 }
 
 func (c *cluster) snapshot() []byte {

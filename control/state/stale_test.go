@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"slices"
 	"testing"
 	"time"
@@ -25,19 +24,6 @@ func (c *cluster) planned(kind OpKind) ScheduleOp {
 	}
 	c.Fatalf("no plan has %s:\n%s", kind, c.dump())
 	return ScheduleOp{}
-}
-
-// wantNoEffect applies a command that must change nothing but the index.
-func (c *cluster) wantNoEffect(cmd Command) Result {
-	c.Helper()
-	before := c.snapshot()
-	r := c.must(cmd)
-	c.s.index--
-	if after := c.snapshot(); !bytes.Equal(before, after) {
-		c.Fatalf("%s changed\n%s\nto\n%s", cmd.Kind(), before, after)
-	}
-	c.s.index++
-	return r
 }
 
 // Commands and reports can be applied between a plan and its entry in the log. Each case plans an operation, and then
@@ -126,9 +112,11 @@ func TestOvertakenPlanIsSkipped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := newDisks(t, 2)
 			op := overtake(d)
-			if r := d.wantNoEffect(Command{Schedule: &Schedule{Now: d.now, Ops: []ScheduleOp{op}}}); r.Skipped != 1 {
+			before := d.snapshot()
+			if r := d.must(Command{Schedule: &Schedule{Now: d.now, Ops: []ScheduleOp{op}}}); r.Skipped != 1 {
 				t.Errorf("%s wasn't skipped", op)
 			}
+			d.wantUnchanged(before, op.String())
 		})
 	}
 }
