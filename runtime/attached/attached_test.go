@@ -3,7 +3,6 @@ package attached
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 	"github.com/shoalnet/shoal/internal/proc"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/process"
@@ -43,7 +43,7 @@ func setup(t *testing.T) *fixture {
 		}
 		t.Skip("needs root")
 	}
-	f := &fixture{T: t, dir: t.TempDir(), instance: fmt.Sprintf("att%d", os.Getpid())}
+	f := &fixture{T: t, dir: t.TempDir(), instance: nltest.Prefix(t, "att")}
 	f.open()
 	t.Cleanup(func() {
 		for id := range f.all {
@@ -52,9 +52,6 @@ func setup(t *testing.T) *fixture {
 			}
 		}
 		f.Runtime.Close()
-		if names, _ := nl.List(f.instance); len(names) > 0 {
-			t.Errorf("namespaces left: %v", names)
-		}
 	})
 	return f
 }
@@ -77,7 +74,7 @@ func (f *fixture) open() {
 // container makes the namespace of a container, and its task.
 func (f *fixture) container(name string) runtime.Task {
 	f.Helper()
-	ns := fmt.Sprintf("foreign%d-%s", os.Getpid(), name)
+	ns := nltest.Prefix(f.T, "foreign") + "-" + name
 	if err := nl.Create(ns); err != nil {
 		f.Fatal(err)
 	}

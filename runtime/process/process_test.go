@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -47,6 +48,7 @@ func needRoot(t testing.TB) {
 type fixture struct {
 	t          testing.TB
 	state, run string
+	prefix     string // of its tasks' namespaces
 	hidden     []string
 	*Runtime
 	n int
@@ -58,7 +60,7 @@ func setup(t testing.TB) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{t: t, state: t.TempDir(), run: run}
+	f := &fixture{t: t, state: t.TempDir(), run: run, prefix: nltest.Prefix(t, "shoaltest-")}
 	f.open()
 	t.Cleanup(func() {
 		ss, _ := f.List(context.Background())
@@ -69,12 +71,6 @@ func setup(t testing.TB) *fixture {
 		}
 		f.Close()
 		os.RemoveAll(run)
-		if left, _ := nl.List("shoaltest-" + strconv.Itoa(os.Getpid())); len(left) > 0 {
-			t.Errorf("namespaces left: %v", left)
-		}
-		if left, _ := nl.List(f.instance()); len(left) > 0 {
-			t.Errorf("namespaces left: %v", left)
-		}
 	})
 	return f
 }
@@ -103,7 +99,7 @@ func (f *fixture) ctx() context.Context { return context.Background() }
 func (f *fixture) task(command ...string) runtime.Task {
 	f.n++
 	id := spec.NewID()
-	return runtime.Task{ID: id, Name: fmt.Sprintf("t%d", f.n), Netns: fmt.Sprintf("shoaltest-%d-%s", os.Getpid(), id), Hostname: fmt.Sprintf("host%d", f.n),
+	return runtime.Task{ID: id, Name: fmt.Sprintf("t%d", f.n), Netns: f.prefix + "-" + id, Hostname: fmt.Sprintf("host%d", f.n),
 		Spec: spec.TaskSpec{Command: command}, ResolvConf: []byte("nameserver 127.0.0.11\n"), Hosts: []byte("10.1.2.3\tme\n"), Data: []byte("data-" + id)}
 }
 

@@ -2,7 +2,6 @@ package process
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -29,9 +28,7 @@ func (f *fixture) named(command ...string) runtime.Task {
 	return k
 }
 
-func (f *fixture) instance() string {
-	return fmt.Sprintf("shoalown-%d-%s", os.Getpid(), filepath.Base(f.run))
-}
+func (f *fixture) instance() string { return f.prefix + "own" }
 
 // again is restart with the instance known.
 func (f *fixture) again() []runtime.Status {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 )
 
@@ -24,7 +25,7 @@ func TestPresent(t *testing.T) {
 		}
 		t.Skip("needs root, for a network namespace")
 	}
-	name := fmt.Sprintf("shoal-present%d", os.Getpid())
+	name := nltest.Prefix(t, "present")
 	if err := nl.Create(name); err != nil {
 		t.Fatal(err)
 	}
