@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -166,9 +167,15 @@ func (c *chooser) clients(s *spec.Service) map[string]int {
 // where their sum would be too large.
 func reduce(ws map[netip.Addr]int) {
 	divide(ws)
-	if total := sum(ws); total > maxSlots {
-		for a, w := range ws {
-			ws[a] = max(1, w*maxSlots/total)
+	total := sum(ws)
+	if total <= maxSlots {
+		return
+	}
+	// Each backend keeps a slot, so the small weights are rounded up and the others get fewer slots.
+	exact, limit := maps.Clone(ws), max(maxSlots, len(ws))
+	for slots := maxSlots; sum(ws) > limit; slots = max(0, slots-(sum(ws)-limit)) {
+		for a, w := range exact {
+			ws[a] = max(1, w*slots/total)
 		}
 	}
 }

@@ -115,3 +115,23 @@ func TestSamePlace(t *testing.T) {
 		}
 	})
 }
+
+// TestSmallWeightsStayWithinTheSlots: weights that are rounded up to one slot don't make the table too large.
+func TestSmallWeightsStayWithinTheSlots(t *testing.T) {
+	s := svc("web", spec.EndpointModeVIP, spec.VIPs{Network: netA.ID, Addrs: []netip.Addr{ip("10.0.1.2")}})
+	s.Spec.Balance.Weight = power
+	v := &spec.View{Self: "n1", Instance: "i", Networks: []spec.Network{netA}, Services: []spec.Service{s},
+		Labels: spec.NodeLabels{power: {"n1": "100", "n2": "1"}}, Peers: []spec.Peer{{ID: "n1"}, {ID: "n2"}}}
+	for i := range 200 {
+		v.Endpoints = append(v.Endpoints,
+			ep(fmt.Sprint("t", i), "web", netA.ID, fmt.Sprint("n", 1+i%2), spec.EndpointActive, fmt.Sprint("10.0.1.", 10+i)))
+	}
+	v.Sort()
+	total, backends := 0, vip.Desired(v).Networks[0].Servers[0].Backends
+	for _, b := range backends {
+		total += b.Weight
+	}
+	if len(backends) != 200 || total > 1024 || total < 900 {
+		t.Errorf("%d backends have %d slots, want 200 with 900 to 1024", len(backends), total)
+	}
+}
