@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 13
+const Level = 14
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -39,6 +39,8 @@ var Levels = []string{
 	11: "floating addresses; routes and their certificates; canaries",
 	12: "users and their roles; the audit log; read-only APIs of containers",
 	13: "the causes of tasks' messages as codes",
+	14: "replicas that wait for data that their node has lost; one budget for updates, drains and moves; " +
+		"single writers; commands that take effect once",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
