@@ -21,6 +21,7 @@ const (
 	WaitsForData  = "waits-for-data" // Detail, Choices
 	WaitsForMove  = "waits-for-move" // Volume, Node
 	WaitsForOld   = "waits-for-old"  // the replica that it replaces has not ended
+	WaitsForTurn  = "waits-for-turn" // Detail: too many other replicas are down to stop one more
 )
 
 // Codes of doctor's findings.
@@ -59,6 +60,7 @@ const (
 	TryAgain      = "try-again"
 	OlderVersion  = "older-version"
 	InCluster     = "in-cluster"
+	VolumeLost    = "volume-lost"    // the node no longer has the data of a volume
 	InUse         = "in-use"         // a task has the image or volume
 	PortPublished = "port-published" // Port, Protocol
 	PortReserved  = "port-reserved"  // Port, Protocol: Shoal or its routes need it

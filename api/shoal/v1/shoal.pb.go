@@ -13869,6 +13869,10 @@ type VolumeCopy struct {
 	Writers       []string               `protobuf:"bytes,6,rep,name=writers,proto3" json:"writers,omitempty"`                       // names of the services whose replicas return to it
 	CreatedMs     int64                  `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // in a node's list only
 	Stack         string                 `protobuf:"bytes,8,opt,name=stack,proto3" json:"stack,omitempty"`                           // that its labels name
+	Lost          bool                   `protobuf:"varint,9,opt,name=lost,proto3" json:"lost,omitempty"`                            // it had data, and its node no longer has that
+	Home          bool                   `protobuf:"varint,10,opt,name=home,proto3" json:"home,omitempty"`                           // replicas return to it, also those of a service that is created again
+	Imported      bool                   `protobuf:"varint,11,opt,name=imported,proto3" json:"imported,omitempty"`                   // in a node's list only: a user has imported it since the last list
+	Away          string                 `protobuf:"bytes,12,opt,name=away,proto3" json:"away,omitempty"`                            // why its node can't be reached, like "is down"; empty: it can
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13959,6 +13963,34 @@ func (x *VolumeCopy) GetStack() string {
 	return ""
 }
 
+func (x *VolumeCopy) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetHome() bool {
+	if x != nil {
+		return x.Home
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetImported() bool {
+	if x != nil {
+		return x.Imported
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetAway() string {
+	if x != nil {
+		return x.Away
+	}
+	return ""
+}
+
 // VolumeMove takes volumes, and the replicas that write to them, to another node (spec.VolumeMove).
 type VolumeMove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13975,6 +14007,8 @@ type VolumeMove struct {
 	ChangedMs     int64                  `protobuf:"varint,11,opt,name=changed_ms,json=changedMs,proto3" json:"changed_ms,omitempty"` // when the phase began
 	CopiedBytes   int64                  `protobuf:"varint,12,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
 	TotalBytes    int64                  `protobuf:"varint,13,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"` // 0: not known yet
+	WaitsFor      string                 `protobuf:"bytes,14,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`        // why it may not stop its replicas yet, like "waits for replica db.2, which is starting"
+	Stalled       bool                   `protobuf:"varint,15,opt,name=stalled,proto3" json:"stalled,omitempty"`                         // that wait doesn't end by itself
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14100,12 +14134,27 @@ func (x *VolumeMove) GetTotalBytes() int64 {
 	return 0
 }
 
+func (x *VolumeMove) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
+}
+
 // VolumeWarning is something about a volume that needs attention.
 type VolumeWarning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// waits: a replica waits for its data. diverged: a replica runs without data that it wrote earlier.
 	// unused: there is a second copy. fails-over: the service would start without its data.
-	// stays: a replica can't leave its node. move: a move is held up.
+	// stays: a replica can't leave its node. move: a move is held up. lost: the node no longer has the data.
+	// reader: a replica reads another copy than the one that is written. majority: one node has most members.
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Volume        string `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Service       string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // name
@@ -14255,6 +14304,7 @@ type ListVolumesResponse struct {
 	Warnings      []*VolumeWarning               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	Drained       []*ListVolumesResponse_Drained `protobuf:"bytes,4,rep,name=drained,proto3" json:"drained,omitempty"`
 	Tracked       bool                           `protobuf:"varint,5,opt,name=tracked,proto3" json:"tracked,omitempty"` // the cluster's feature level lets the managers keep track of volumes
+	Queued        []*ListVolumesResponse_Queued  `protobuf:"bytes,6,rep,name=queued,proto3" json:"queued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14322,6 +14372,13 @@ func (x *ListVolumesResponse) GetTracked() bool {
 		return x.Tracked
 	}
 	return false
+}
+
+func (x *ListVolumesResponse) GetQueued() []*ListVolumesResponse_Queued {
+	if x != nil {
+		return x.Queued
+	}
+	return nil
 }
 
 type MoveVolumeRequest struct {
@@ -14451,7 +14508,9 @@ type SyncVolumesRequest struct {
 	Listed        bool                       `protobuf:"varint,3,opt,name=listed,proto3" json:"listed,omitempty"`  // volumes has all named volumes of the node
 	Volumes       []*VolumeCopy              `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // name, empty, mounted and created_ms
 	Steps         []*SyncVolumesRequest_Step `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
-	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"` // answer when something has changed after index, or after half a second
+	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`    // answer when something has changed after index, or after half a second
+	Locate        []string                   `protobuf:"bytes,7,rep,name=locate,proto3" json:"locate,omitempty"` // names of volumes whose copies are asked for
+	Needs         bool                       `protobuf:"varint,8,opt,name=needs,proto3" json:"needs,omitempty"`  // ask which of the node's volumes services need
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14528,12 +14587,29 @@ func (x *SyncVolumesRequest) GetWait() bool {
 	return false
 }
 
+func (x *SyncVolumesRequest) GetLocate() []string {
+	if x != nil {
+		return x.Locate
+	}
+	return nil
+}
+
+func (x *SyncVolumesRequest) GetNeeds() bool {
+	if x != nil {
+		return x.Needs
+	}
+	return false
+}
+
 type SyncVolumesResponse struct {
 	state         protoimpl.MessageState       `protogen:"open.v1"`
 	Index         uint64                       `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`     // Raft index of this answer
 	Changed       uint64                       `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"` // Raft index of the last change to the node's volumes or moves
 	Moves         []*VolumeMove                `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`      // that the node has a part in
 	Images        []*SyncVolumesResponse_Image `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
+	Guards        []*SyncVolumesResponse_Guard `protobuf:"bytes,5,rep,name=guards,proto3" json:"guards,omitempty"`
+	Located       []*VolumeCopy                `protobuf:"bytes,6,rep,name=located,proto3" json:"located,omitempty"`
+	Needed        []string                     `protobuf:"bytes,7,rep,name=needed,proto3" json:"needed,omitempty"` // names
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14592,6 +14668,27 @@ func (x *SyncVolumesResponse) GetMoves() []*VolumeMove {
 func (x *SyncVolumesResponse) GetImages() []*SyncVolumesResponse_Image {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetGuards() []*SyncVolumesResponse_Guard {
+	if x != nil {
+		return x.Guards
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetLocated() []*VolumeCopy {
+	if x != nil {
+		return x.Located
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetNeeded() []string {
+	if x != nil {
+		return x.Needed
 	}
 	return nil
 }
@@ -19343,6 +19440,7 @@ type Volume struct {
 	Options       map[string]string      `protobuf:"bytes,7,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // type, device, o; or those of its plugin
 	Driver        string                 `protobuf:"bytes,8,opt,name=driver,proto3" json:"driver,omitempty"`                                                                             // its plugin; empty: local
 	Global        bool                   `protobuf:"varint,9,opt,name=global,proto3" json:"global,omitempty"`                                                                            // its plugin says that all nodes share it
+	Needed        bool                   `protobuf:"varint,10,opt,name=needed,proto3" json:"needed,omitempty"`                                                                           // a service returns to it; set only if the request asks for needs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19440,8 +19538,17 @@ func (x *Volume) GetGlobal() bool {
 	return false
 }
 
+func (x *Volume) GetNeeded() bool {
+	if x != nil {
+		return x.Needed
+	}
+	return false
+}
+
 type VolumeListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Needs         bool                   `protobuf:"varint,1,opt,name=needs,proto3" json:"needs,omitempty"`  // ask the managers which volumes services return to
+	Locate        []string               `protobuf:"bytes,2,rep,name=locate,proto3" json:"locate,omitempty"` // ask the managers which nodes have these volumes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19476,11 +19583,27 @@ func (*VolumeListRequest) Descriptor() ([]byte, []int) {
 	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
+func (x *VolumeListRequest) GetNeeds() bool {
+	if x != nil {
+		return x.Needs
+	}
+	return false
+}
+
+func (x *VolumeListRequest) GetLocate() []string {
+	if x != nil {
+		return x.Locate
+	}
+	return nil
+}
+
 type VolumeListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Volumes       []*Volume              `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"` // about plugins that don't answer
+	Located       []*VolumeCopy          `protobuf:"bytes,4,rep,name=located,proto3" json:"located,omitempty"`
+	Unanswered    bool                   `protobuf:"varint,5,opt,name=unanswered,proto3" json:"unanswered,omitempty"` // the managers were asked, and didn't answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19534,6 +19657,20 @@ func (x *VolumeListResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *VolumeListResponse) GetLocated() []*VolumeCopy {
+	if x != nil {
+		return x.Located
+	}
+	return nil
+}
+
+func (x *VolumeListResponse) GetUnanswered() bool {
+	if x != nil {
+		return x.Unanswered
+	}
+	return false
 }
 
 type VolumeCreateRequest struct {
@@ -21583,6 +21720,75 @@ func (x *CheckEndpointsRequest_Claim) GetAliases() []string {
 	return nil
 }
 
+// Queued are the replicas of a service that leave a drained node in turn, without a volume.
+type ListVolumesResponse_Queued struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"` // name
+	Replicas      int32                  `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // as of VolumeMove
+	Stalled       bool                   `protobuf:"varint,4,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVolumesResponse_Queued) Reset() {
+	*x = ListVolumesResponse_Queued{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVolumesResponse_Queued) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVolumesResponse_Queued) ProtoMessage() {}
+
+func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
+func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202, 0}
+}
+
+func (x *ListVolumesResponse_Queued) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ListVolumesResponse_Queued) GetReplicas() int32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
+func (x *ListVolumesResponse_Queued) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *ListVolumesResponse_Queued) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
+	}
+	return false
+}
+
 // Drained is what a drain does to a replica that writes to a volume of the node.
 type ListVolumesResponse_Drained struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -21599,7 +21805,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21611,7 +21817,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21624,7 +21830,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -21676,7 +21882,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21688,7 +21894,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21739,6 +21945,59 @@ func (x *SyncVolumesRequest_Step) GetTotalBytes() int64 {
 	return 0
 }
 
+// Guard is a volume with a replica's own data. The node must not create it anew.
+type SyncVolumesResponse_Guard struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Idle          bool                   `protobuf:"varint,2,opt,name=idle,proto3" json:"idle,omitempty"` // no task has it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncVolumesResponse_Guard) Reset() {
+	*x = SyncVolumesResponse_Guard{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncVolumesResponse_Guard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncVolumesResponse_Guard) ProtoMessage() {}
+
+func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
+func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206, 0}
+}
+
+func (x *SyncVolumesResponse_Guard) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SyncVolumesResponse_Guard) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
 // Image is one that the node needs for the replicas of a move to it.
 type SyncVolumesResponse_Image struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -21752,7 +22011,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21764,7 +22023,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21777,7 +22036,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -21823,7 +22082,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21835,7 +22094,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21915,7 +22174,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21927,7 +22186,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21992,7 +22251,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22004,7 +22263,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22074,7 +22333,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22086,7 +22345,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22157,7 +22416,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22169,7 +22428,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22325,7 +22584,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22337,7 +22596,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22394,7 +22653,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22406,7 +22665,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22468,7 +22727,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22480,7 +22739,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22530,7 +22789,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22542,7 +22801,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22616,7 +22875,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22628,7 +22887,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22759,7 +23018,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22771,7 +23030,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22815,7 +23074,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22827,7 +23086,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22895,7 +23154,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22907,7 +23166,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22950,7 +23209,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22962,7 +23221,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23028,7 +23287,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23040,7 +23299,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24346,7 +24605,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
 	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\x12\x1b\n" +
-	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xd0\x01\n" +
+	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xa8\x02\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -24357,7 +24616,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\awriters\x18\x06 \x03(\tR\awriters\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\a \x01(\x03R\tcreatedMs\x12\x14\n" +
-	"\x05stack\x18\b \x01(\tR\x05stack\"\xd5\x02\n" +
+	"\x05stack\x18\b \x01(\tR\x05stack\x12\x12\n" +
+	"\x04lost\x18\t \x01(\bR\x04lost\x12\x12\n" +
+	"\x04home\x18\n" +
+	" \x01(\bR\x04home\x12\x1a\n" +
+	"\bimported\x18\v \x01(\bR\bimported\x12\x12\n" +
+	"\x04away\x18\f \x01(\tR\x04away\"\x8c\x03\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -24375,7 +24639,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"changed_ms\x18\v \x01(\x03R\tchangedMs\x12!\n" +
 	"\fcopied_bytes\x18\f \x01(\x03R\vcopiedBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\r \x01(\x03R\n" +
-	"totalBytes\"\xab\x01\n" +
+	"totalBytes\x12\x1b\n" +
+	"\twaits_for\x18\x0e \x01(\tR\bwaitsFor\x12\x18\n" +
+	"\astalled\x18\x0f \x01(\bR\astalled\"\xab\x01\n" +
 	"\rVolumeWarning\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x18\n" +
@@ -24386,13 +24652,19 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04slot\x18\a \x01(\x05R\x04slot\"B\n" +
 	"\x12ListVolumesRequest\x12\x16\n" +
 	"\x06copies\x18\x01 \x01(\bR\x06copies\x12\x14\n" +
-	"\x05drain\x18\x02 \x01(\tR\x05drain\"\x85\x03\n" +
+	"\x05drain\x18\x02 \x01(\tR\x05drain\"\xba\x04\n" +
 	"\x13ListVolumesResponse\x12,\n" +
 	"\x06copies\x18\x01 \x03(\v2\x14.shoal.v1.VolumeCopyR\x06copies\x12*\n" +
 	"\x05moves\x18\x02 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\x123\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x17.shoal.v1.VolumeWarningR\bwarnings\x12?\n" +
 	"\adrained\x18\x04 \x03(\v2%.shoal.v1.ListVolumesResponse.DrainedR\adrained\x12\x18\n" +
-	"\atracked\x18\x05 \x01(\bR\atracked\x1a\x83\x01\n" +
+	"\atracked\x18\x05 \x01(\bR\atracked\x12<\n" +
+	"\x06queued\x18\x06 \x03(\v2$.shoal.v1.ListVolumesResponse.QueuedR\x06queued\x1au\n" +
+	"\x06Queued\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1a\n" +
+	"\breplicas\x18\x02 \x01(\x05R\breplicas\x12\x1b\n" +
+	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\x12\x18\n" +
+	"\astalled\x18\x04 \x01(\bR\astalled\x1a\x83\x01\n" +
 	"\aDrained\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -24406,26 +24678,34 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
 	"\x06cancel\x18\x05 \x01(\bR\x06cancel\">\n" +
 	"\x12MoveVolumeResponse\x12(\n" +
-	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\xe6\x02\n" +
+	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\x94\x03\n" +
 	"\x12SyncVolumesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06listed\x18\x03 \x01(\bR\x06listed\x12.\n" +
 	"\avolumes\x18\x04 \x03(\v2\x14.shoal.v1.VolumeCopyR\avolumes\x127\n" +
 	"\x05steps\x18\x05 \x03(\v2!.shoal.v1.SyncVolumesRequest.StepR\x05steps\x12\x12\n" +
-	"\x04wait\x18\x06 \x01(\bR\x04wait\x1a\x90\x01\n" +
+	"\x04wait\x18\x06 \x01(\bR\x04wait\x12\x16\n" +
+	"\x06locate\x18\a \x03(\tR\x06locate\x12\x14\n" +
+	"\x05needs\x18\b \x01(\bR\x05needs\x1a\x90\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04move\x18\x01 \x01(\tR\x04move\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
 	"\fcopied_bytes\x18\x04 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
-	"totalBytes\"\x98\x02\n" +
+	"totalBytes\"\xce\x03\n" +
 	"\x13SyncVolumesResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x04R\achanged\x12*\n" +
 	"\x05moves\x18\x03 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\x12;\n" +
-	"\x06images\x18\x04 \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\x06images\x1ah\n" +
+	"\x06images\x18\x04 \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\x06images\x12;\n" +
+	"\x06guards\x18\x05 \x03(\v2#.shoal.v1.SyncVolumesResponse.GuardR\x06guards\x12.\n" +
+	"\alocated\x18\x06 \x03(\v2\x14.shoal.v1.VolumeCopyR\alocated\x12\x16\n" +
+	"\x06needed\x18\a \x03(\tR\x06needed\x1a/\n" +
+	"\x05Guard\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04idle\x18\x02 \x01(\bR\x04idle\x1ah\n" +
 	"\x05Image\x12\x12\n" +
 	"\x04move\x18\x01 \x01(\tR\x04move\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -24851,7 +25131,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"media_type\x18\x01 \x01(\tR\tmediaType\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x9a\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xb2\x03\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1c.shoal.v1.Volume.LabelsEntryR\x06labels\x12\x1d\n" +
@@ -24862,18 +25142,26 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06in_use\x18\x06 \x03(\tR\x05inUse\x127\n" +
 	"\aoptions\x18\a \x03(\v2\x1d.shoal.v1.Volume.OptionsEntryR\aoptions\x12\x16\n" +
 	"\x06driver\x18\b \x01(\tR\x06driver\x12\x16\n" +
-	"\x06global\x18\t \x01(\bR\x06global\x1a9\n" +
+	"\x06global\x18\t \x01(\bR\x06global\x12\x16\n" +
+	"\x06needed\x18\n" +
+	" \x01(\bR\x06needed\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x13\n" +
-	"\x11VolumeListRequest\"p\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\x11VolumeListRequest\x12\x14\n" +
+	"\x05needs\x18\x01 \x01(\bR\x05needs\x12\x16\n" +
+	"\x06locate\x18\x02 \x03(\tR\x06locate\"\xc0\x01\n" +
 	"\x12VolumeListResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\avolumes\x18\x02 \x03(\v2\x10.shoal.v1.VolumeR\avolumes\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xc1\x02\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x12.\n" +
+	"\alocated\x18\x04 \x03(\v2\x14.shoal.v1.VolumeCopyR\alocated\x12\x1e\n" +
+	"\n" +
+	"unanswered\x18\x05 \x01(\bR\n" +
+	"unanswered\"\xc1\x02\n" +
 	"\x13VolumeCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
 	"\x06labels\x18\x02 \x03(\v2).shoal.v1.VolumeCreateRequest.LabelsEntryR\x06labels\x12D\n" +
@@ -25184,7 +25472,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 371)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 373)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -25533,31 +25821,33 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	nil,                                 // 344: shoal.v1.ReportRequest.CanaryCountsEntry
 	(*ReportRequest_Fault)(nil),         // 345: shoal.v1.ReportRequest.Fault
 	(*CheckEndpointsRequest_Claim)(nil), // 346: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Drained)(nil), // 347: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 348: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Image)(nil),   // 349: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 350: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 351: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 352: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 353: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 354: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 355: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 356: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),       // 357: shoal.v1.StatsResponse.Machine
-	(*KernelResponse_Backend)(nil),      // 358: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 359: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 360: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 361: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 362: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 363: shoal.v1.ChangesResponse.Change
-	nil,                                 // 364: shoal.v1.Image.LabelsEntry
-	nil,                                 // 365: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 366: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 367: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 368: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 369: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 370: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 371: shoal.v1.DoctorResponse.Object
+	(*ListVolumesResponse_Queued)(nil),  // 347: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil), // 348: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 349: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),   // 350: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),   // 351: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 352: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 353: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 354: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 355: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 356: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 357: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 358: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),       // 359: shoal.v1.StatsResponse.Machine
+	(*KernelResponse_Backend)(nil),      // 360: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 361: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 362: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 363: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 364: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 365: shoal.v1.ChangesResponse.Change
+	nil,                                 // 366: shoal.v1.Image.LabelsEntry
+	nil,                                 // 367: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 368: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 369: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 370: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 371: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 372: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 373: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	315, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
@@ -25757,331 +26047,335 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	199, // 194: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
 	200, // 195: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
 	201, // 196: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	347, // 197: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	200, // 198: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	199, // 199: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	348, // 200: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	200, // 201: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	349, // 202: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	350, // 203: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	351, // 204: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	214, // 205: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	218, // 206: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	46,  // 207: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	353, // 208: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	218, // 209: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	45,  // 210: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	51,  // 211: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	224, // 212: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 213: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	51,  // 214: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	354, // 215: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	45,  // 216: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	117, // 217: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	355, // 218: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	356, // 219: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	357, // 220: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	359, // 221: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	360, // 222: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	361, // 223: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	362, // 224: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	241, // 225: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	45,  // 226: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 227: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	363, // 228: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	49,  // 229: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	364, // 230: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	264, // 231: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	269, // 232: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	45,  // 233: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	269, // 234: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	264, // 235: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	365, // 236: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	366, // 237: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	288, // 238: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	367, // 239: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	368, // 240: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	288, // 241: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	369, // 242: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	52,  // 243: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	306, // 244: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	52,  // 245: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 246: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	52,  // 247: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	370, // 248: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	371, // 249: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	49,  // 250: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	46,  // 251: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 252: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	45,  // 253: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	352, // 254: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	358, // 255: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	241, // 256: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 257: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	45,  // 258: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	91,  // 259: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	93,  // 260: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	95,  // 261: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	110, // 262: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	112, // 263: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	100, // 264: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	102, // 265: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	104, // 266: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	106, // 267: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	108, // 268: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	118, // 269: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	120, // 270: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	122, // 271: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	124, // 272: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	126, // 273: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	128, // 274: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	130, // 275: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	132, // 276: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	134, // 277: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	136, // 278: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	173, // 279: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	175, // 280: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	177, // 281: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	179, // 282: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	181, // 283: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	183, // 284: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	202, // 285: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	204, // 286: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 287: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 288: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 289: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 290: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 291: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 292: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 293: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	186, // 294: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	147, // 295: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	149, // 296: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	151, // 297: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	116, // 298: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	114, // 299: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	55,  // 300: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	57,  // 301: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	161, // 302: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	163, // 303: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	165, // 304: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	169, // 305: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 306: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	167, // 307: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	262, // 308: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	63,  // 309: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	65,  // 310: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	67,  // 311: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	69,  // 312: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	71,  // 313: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	72,  // 314: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	74,  // 315: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	76,  // 316: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	82,  // 317: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	78,  // 318: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	84,  // 319: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	86,  // 320: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	89,  // 321: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	156, // 322: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	159, // 323: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	153, // 324: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	171, // 325: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	188, // 326: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	192, // 327: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	195, // 328: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	197, // 329: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	206, // 330: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	137, // 331: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	139, // 332: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	141, // 333: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	143, // 334: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	59,  // 335: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	265, // 336: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	267, // 337: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	270, // 338: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	272, // 339: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	274, // 340: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	275, // 341: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	277, // 342: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	279, // 343: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	281, // 344: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	283, // 345: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	285, // 346: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	286, // 347: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	227, // 348: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	229, // 349: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	289, // 350: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	291, // 351: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	293, // 352: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	295, // 353: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	297, // 354: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	299, // 355: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	235, // 356: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	236, // 357: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	242, // 358: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	244, // 359: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	239, // 360: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	260, // 361: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	246, // 362: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	248, // 363: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	250, // 364: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	252, // 365: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	254, // 366: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	256, // 367: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	258, // 368: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	220, // 369: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	222, // 370: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	116, // 371: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	225, // 372: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	231, // 373: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	233, // 374: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	215, // 375: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	216, // 376: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	212, // 377: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	208, // 378: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	210, // 379: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	313, // 380: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	304, // 381: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	307, // 382: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	309, // 383: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	311, // 384: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	313, // 385: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	302, // 386: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	301, // 387: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	92,  // 388: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	94,  // 389: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	96,  // 390: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	111, // 391: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	113, // 392: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	101, // 393: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	103, // 394: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	105, // 395: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	107, // 396: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	109, // 397: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	119, // 398: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	121, // 399: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	123, // 400: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	125, // 401: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	127, // 402: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	129, // 403: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	131, // 404: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	133, // 405: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	135, // 406: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	146, // 407: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	174, // 408: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	176, // 409: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	178, // 410: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	180, // 411: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	182, // 412: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	184, // 413: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	203, // 414: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	205, // 415: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 416: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 417: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 418: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 419: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 420: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 421: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 422: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	187, // 423: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	148, // 424: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	150, // 425: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	152, // 426: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	117, // 427: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	115, // 428: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	56,  // 429: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	58,  // 430: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	162, // 431: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	164, // 432: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	166, // 433: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	170, // 434: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 435: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	168, // 436: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	263, // 437: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	64,  // 438: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	66,  // 439: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	68,  // 440: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	70,  // 441: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	73,  // 442: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	73,  // 443: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	75,  // 444: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	77,  // 445: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	83,  // 446: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	79,  // 447: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	85,  // 448: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	87,  // 449: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	90,  // 450: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	157, // 451: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	160, // 452: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	154, // 453: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	172, // 454: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	189, // 455: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	194, // 456: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	196, // 457: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	198, // 458: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	207, // 459: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	138, // 460: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	140, // 461: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	142, // 462: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	144, // 463: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	60,  // 464: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	266, // 465: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	268, // 466: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	271, // 467: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	273, // 468: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	276, // 469: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	276, // 470: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	278, // 471: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	280, // 472: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	282, // 473: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	284, // 474: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	268, // 475: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	287, // 476: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	228, // 477: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	230, // 478: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	290, // 479: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	292, // 480: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	294, // 481: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	296, // 482: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	298, // 483: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	300, // 484: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	238, // 485: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	237, // 486: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	243, // 487: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	245, // 488: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	240, // 489: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	261, // 490: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	247, // 491: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	249, // 492: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	251, // 493: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	253, // 494: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	255, // 495: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	257, // 496: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	259, // 497: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	221, // 498: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	223, // 499: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	117, // 500: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	226, // 501: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	232, // 502: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	234, // 503: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	219, // 504: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	217, // 505: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	213, // 506: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	209, // 507: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	211, // 508: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	314, // 509: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	305, // 510: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	308, // 511: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	310, // 512: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	312, // 513: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	314, // 514: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	303, // 515: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	308, // 516: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	388, // [388:517] is the sub-list for method output_type
-	259, // [259:388] is the sub-list for method input_type
-	259, // [259:259] is the sub-list for extension type_name
-	259, // [259:259] is the sub-list for extension extendee
-	0,   // [0:259] is the sub-list for field type_name
+	348, // 197: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	347, // 198: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	200, // 199: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	199, // 200: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	349, // 201: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	200, // 202: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	351, // 203: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	350, // 204: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	199, // 205: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	352, // 206: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	353, // 207: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	214, // 208: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	218, // 209: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	46,  // 210: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	355, // 211: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	218, // 212: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	45,  // 213: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	51,  // 214: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	224, // 215: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 216: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	51,  // 217: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	356, // 218: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	45,  // 219: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	117, // 220: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	357, // 221: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	358, // 222: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	359, // 223: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	361, // 224: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	362, // 225: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	363, // 226: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	364, // 227: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	241, // 228: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	45,  // 229: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	12,  // 230: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	365, // 231: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	49,  // 232: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	366, // 233: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	264, // 234: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	269, // 235: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	45,  // 236: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	269, // 237: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	264, // 238: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	367, // 239: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	368, // 240: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	288, // 241: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	199, // 242: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	369, // 243: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	370, // 244: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	288, // 245: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	371, // 246: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	52,  // 247: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	306, // 248: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	52,  // 249: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	52,  // 250: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	52,  // 251: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	372, // 252: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	373, // 253: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	49,  // 254: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	46,  // 255: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 256: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	45,  // 257: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	354, // 258: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	360, // 259: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	241, // 260: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 261: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	45,  // 262: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	91,  // 263: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	93,  // 264: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	95,  // 265: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	110, // 266: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	112, // 267: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	100, // 268: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	102, // 269: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	104, // 270: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	106, // 271: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	108, // 272: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	118, // 273: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	120, // 274: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	122, // 275: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	124, // 276: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	126, // 277: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	128, // 278: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	130, // 279: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	132, // 280: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	134, // 281: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	136, // 282: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	173, // 283: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	175, // 284: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	177, // 285: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	179, // 286: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	181, // 287: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	183, // 288: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	202, // 289: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	204, // 290: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 291: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 292: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 293: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 294: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 295: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 296: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 297: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	186, // 298: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	147, // 299: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	149, // 300: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	151, // 301: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	116, // 302: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	114, // 303: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	55,  // 304: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	57,  // 305: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	161, // 306: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	163, // 307: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	165, // 308: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	169, // 309: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 310: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	167, // 311: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	262, // 312: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	63,  // 313: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	65,  // 314: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	67,  // 315: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	69,  // 316: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	71,  // 317: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	72,  // 318: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	74,  // 319: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	76,  // 320: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	82,  // 321: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	78,  // 322: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	84,  // 323: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	86,  // 324: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	89,  // 325: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	156, // 326: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	159, // 327: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	153, // 328: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	171, // 329: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	188, // 330: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	192, // 331: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	195, // 332: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	197, // 333: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	206, // 334: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	137, // 335: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	139, // 336: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	141, // 337: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	143, // 338: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	59,  // 339: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	265, // 340: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	267, // 341: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	270, // 342: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	272, // 343: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	274, // 344: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	275, // 345: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	277, // 346: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	279, // 347: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	281, // 348: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	283, // 349: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	285, // 350: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	286, // 351: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	227, // 352: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	229, // 353: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	289, // 354: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	291, // 355: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	293, // 356: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	295, // 357: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	297, // 358: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	299, // 359: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	235, // 360: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	236, // 361: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	242, // 362: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	244, // 363: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	239, // 364: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	260, // 365: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	246, // 366: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	248, // 367: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	250, // 368: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	252, // 369: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	254, // 370: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	256, // 371: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	258, // 372: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	220, // 373: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	222, // 374: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	116, // 375: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	225, // 376: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	231, // 377: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	233, // 378: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	215, // 379: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	216, // 380: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	212, // 381: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	208, // 382: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	210, // 383: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	313, // 384: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	304, // 385: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	307, // 386: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	309, // 387: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	311, // 388: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	313, // 389: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	302, // 390: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	301, // 391: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	92,  // 392: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	94,  // 393: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	96,  // 394: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	111, // 395: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	113, // 396: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	101, // 397: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	103, // 398: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	105, // 399: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	107, // 400: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	109, // 401: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	119, // 402: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	121, // 403: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	123, // 404: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	125, // 405: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	127, // 406: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	129, // 407: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	131, // 408: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	133, // 409: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	135, // 410: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	146, // 411: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	174, // 412: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	176, // 413: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	178, // 414: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	180, // 415: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	182, // 416: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	184, // 417: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	203, // 418: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	205, // 419: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 420: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 421: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 422: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 423: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 424: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 425: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 426: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	187, // 427: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	148, // 428: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	150, // 429: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	152, // 430: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	117, // 431: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	115, // 432: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	56,  // 433: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	58,  // 434: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	162, // 435: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	164, // 436: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	166, // 437: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	170, // 438: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 439: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	168, // 440: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	263, // 441: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	64,  // 442: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	66,  // 443: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	68,  // 444: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	70,  // 445: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	73,  // 446: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	73,  // 447: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	75,  // 448: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	77,  // 449: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	83,  // 450: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	79,  // 451: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	85,  // 452: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	87,  // 453: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	90,  // 454: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	157, // 455: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	160, // 456: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	154, // 457: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	172, // 458: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	189, // 459: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	194, // 460: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	196, // 461: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	198, // 462: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	207, // 463: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	138, // 464: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	140, // 465: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	142, // 466: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	144, // 467: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	60,  // 468: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	266, // 469: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	268, // 470: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	271, // 471: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	273, // 472: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	276, // 473: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	276, // 474: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	278, // 475: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	280, // 476: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	282, // 477: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	284, // 478: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	268, // 479: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	287, // 480: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	228, // 481: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	230, // 482: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	290, // 483: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	292, // 484: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	294, // 485: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	296, // 486: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	298, // 487: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	300, // 488: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	238, // 489: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	237, // 490: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	243, // 491: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	245, // 492: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	240, // 493: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	261, // 494: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	247, // 495: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	249, // 496: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	251, // 497: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	253, // 498: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	255, // 499: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	257, // 500: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	259, // 501: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	221, // 502: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	223, // 503: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	117, // 504: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	226, // 505: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	232, // 506: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	234, // 507: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	219, // 508: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	217, // 509: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	213, // 510: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	209, // 511: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	211, // 512: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	314, // 513: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	305, // 514: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	308, // 515: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	310, // 516: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	312, // 517: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	314, // 518: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	303, // 519: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	308, // 520: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	392, // [392:521] is the sub-list for method output_type
+	263, // [263:392] is the sub-list for method input_type
+	263, // [263:263] is the sub-list for extension type_name
+	263, // [263:263] is the sub-list for extension extendee
+	0,   // [0:263] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -26138,14 +26432,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[354].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[356].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   371,
+			NumMessages:   373,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
