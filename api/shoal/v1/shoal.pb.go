@@ -19876,6 +19876,7 @@ func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
 type VolumeExportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	NoPause       bool                   `protobuf:"varint,2,opt,name=no_pause,json=noPause,proto3" json:"no_pause,omitempty"` // read the files while their writers run: the archive is not of one moment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19917,9 +19918,19 @@ func (x *VolumeExportRequest) GetName() string {
 	return ""
 }
 
+func (x *VolumeExportRequest) GetNoPause() bool {
+	if x != nil {
+		return x.NoPause
+	}
+	return false
+}
+
 type VolumeExportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"` // of a tar archive
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`                          // of a tar archive
+	CanPause      bool                   `protobuf:"varint,2,opt,name=can_pause,json=canPause,proto3" json:"can_pause,omitempty"` // in the first message. Older nodes never pause the writers
+	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`                          // for the user, like how long the writers were paused
+	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                    // why the archive may not be of one moment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19959,6 +19970,27 @@ func (x *VolumeExportResponse) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *VolumeExportResponse) GetCanPause() bool {
+	if x != nil {
+		return x.CanPause
+	}
+	return false
+}
+
+func (x *VolumeExportResponse) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *VolumeExportResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type VolumeImportRequest struct {
@@ -25178,11 +25210,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x13VolumeRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x16\n" +
-	"\x14VolumeRemoveResponse\")\n" +
+	"\x14VolumeRemoveResponse\"D\n" +
 	"\x13VolumeExportRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"*\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
+	"\bno_pause\x18\x02 \x01(\bR\anoPause\"u\n" +
 	"\x14VolumeExportResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"=\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1b\n" +
+	"\tcan_pause\x18\x02 \x01(\bR\bcanPause\x12\x12\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\x12\x18\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\"=\n" +
 	"\x13VolumeImportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x16\n" +
