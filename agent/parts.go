@@ -146,6 +146,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Journal: m.journal, Log: m.log,
+		FrozenDir: filepath.Join(m.cfg.DataDir, "frozen"),
 	})
 	m.taskNode = tasknode.New(tasknode.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,

@@ -92,6 +92,9 @@ type Config struct {
 	// ReadOnlyDocker returns what answers in a task whose API is read-only. It may be nil, or return nil.
 	ReadOnlyDocker func(spec.Task) http.Handler
 
+	// FrozenDir has a file for each task that Freeze has frozen, so that the next agent thaws it.
+	FrozenDir string
+
 	Journal *journal.Journal // may be nil
 	Log     *slog.Logger
 }
