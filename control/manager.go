@@ -21,6 +21,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/internal/canary"
+	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
@@ -115,6 +116,7 @@ type Manager struct {
 	trans *transport
 
 	certificates *routecerts.Keeper
+	leases       *leases.Keeper
 
 	watching atomic.Int64 // streams of Watch
 
@@ -166,6 +168,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.certificates = routecerts.New(routecerts.Config{
 		Read: m.fsm.read, Next: m.fsm.next, Propose: m.Propose, DefaultIssuer: cfg.DefaultIssuer, Log: cfg.Log,
 	})
+	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -360,7 +363,9 @@ func (m *Manager) Stuck() error { return m.fsm.standing() }
 func (m *Manager) lead(ctx context.Context) {
 	// Everything that earlier terms committed must be applied before anybody
 	// is answered.
+	var term uint64 // not later than that of the barrier
 	for {
+		term = m.raft.CurrentTerm()
 		err := m.raft.Barrier(proposeTimeout).Error()
 		if err == nil {
 			break
@@ -404,6 +409,7 @@ func (m *Manager) lead(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { m.schedule(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
+	wg.Go(func() { m.leases.Lead(ctx, term) })
 	wg.Go(func() { m.judgeCanaries(ctx) })
 	wg.Go(func() { m.keepVoters(ctx) })
 	wg.Go(func() { m.keepGossipKeys(ctx) })

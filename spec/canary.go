@@ -165,6 +165,8 @@ func ParseCanaryAuto(s string) (*time.Duration, error) {
 func (s ServiceSpec) ValidateCanary() error {
 	port := slices.IndexFunc(s.Ports, func(p Port) bool { return p.Mode == PortHost || p.Mode == PortLocal })
 	switch {
+	case s.Task.SingleWriter:
+		return errors.New("it is a single writer, which never runs beside another version: update it without a canary")
 	case s.Task.WritesNode():
 		return errors.New("it writes to a volume or bind mount, and two versions could corrupt the data: " +
 			"update it without a canary, or mount read-only")

@@ -66,6 +66,10 @@ type TaskSpec struct {
 
 	Log LogConfig `json:"log,omitzero" level:"3"`
 
+	// SingleWriter lets a replica run only while it has a [Lease], so that it never runs beside its replacement.
+	SingleWriter bool          `json:"single_writer,omitempty" level:"14"`
+	WriterLease  time.Duration `json:"writer_lease,omitempty" level:"14"` // 0: DefaultWriterLease
+
 	// Of tasks of their own (shoal run) only:
 	Attach     bool `json:"attach,omitempty"`      // somebody is about to attach: the program waits for them, for a moment
 	Stdin      bool `json:"stdin,omitempty"`       // keep standard input open, for who attaches
@@ -345,7 +349,7 @@ func (s ServiceSpec) Validate() error {
 	if (s.ListenTimeout < 0 && s.ListenTimeout != NoListenTimeout) || s.ListenTimeout%time.Millisecond != 0 {
 		return fmt.Errorf("service %s: listen timeout %s: use a whole number of milliseconds, like 90s", s.Name, s.ListenTimeout)
 	}
-	if err := cmp.Or(s.validateBalance(), s.validateOnMissingVolume()); err != nil {
+	if err := cmp.Or(s.validateBalance(), s.validateOnMissingVolume(), s.validateSingleWriter()); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	if len(s.Docker) > MaxDocker {

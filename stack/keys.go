@@ -40,6 +40,8 @@ func shoalOptions(s *spec.ServiceSpec) []shoalOption {
 		wordOption("weight-label", &s.Balance.Weight, spec.ParseWeight),
 		listOption("prefer", &s.Balance.Prefer, spec.ParsePrefer),
 		wordOption("on-missing-volume", &s.OnMissingVolume, spec.ParseOnMissingVolume),
+		wordOption("single-writer", &s.Task.SingleWriter, parseSingleWriter),
+		wordOption("writer-lease", &s.Task.WriterLease, parseWriterLease),
 		wordOption("egress", &s.Egress, func(name string) (string, error) { return name, spec.ValidateAddressName(name) }),
 		floatingPortsOption(s),
 	}

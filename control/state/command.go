@@ -80,6 +80,8 @@ type Command struct {
 
 	ChangeUser  *ChangeUser  `json:"change_user,omitempty" level:"12"`
 	RecordAudit *RecordAudit `json:"record_audit,omitempty" level:"12"`
+
+	EndLeases *EndLeases `json:"end_leases,omitempty" level:"14"`
 }
 
 // Cluster is what is fixed at init.

@@ -10,6 +10,9 @@ import "github.com/shoalnet/shoal/spec"
 // occupied tells whether a task other than but keeps a slot of a service from having
 // another one now. Always false for services that are updated start-first.
 func (s *State) occupied(v *service, slot int, but *task) bool {
+	if s.writers.wait(v, slot, but, s.removed).Code != "" {
+		return true
+	}
 	if policy(v).Order != spec.StopFirst {
 		return false
 	}

@@ -174,7 +174,7 @@ func (p *planner) gather(sv *servicePlan) {
 		for ; i < len(v.tasks) && v.tasks[i].Slot == sp.slot; i++ {
 			t := v.tasks[i]
 			if t.Desired != spec.DesiredRunning {
-				sp.ending = sp.ending || (t.holds() && t.Status.State != spec.TaskLost)
+				sp.ending = sp.ending || (p.s.mayRun(t) && t.Status.State != spec.TaskLost)
 				continue
 			}
 			active = true

@@ -77,6 +77,7 @@ func (s *State) Recover(self spec.Node, now time.Time, beyond uint64) ([]spec.No
 	s.changed = s.index
 	s.routing.from = s.index // nodes may have certificates that the snapshot lacks
 	s.volumes.abandonMoves(now.UnixMilli())
+	s.writers.recovered(s.Services())
 	s.reindex()
 	s.event("cluster", "recover", s.cluster.ID, s.cluster.ID, "manager", me.Name)
 	return out, nil

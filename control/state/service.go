@@ -234,7 +234,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkServiceNames(sp, v.Spec); err != nil {
+	if err := cmp.Or(s.checkServiceNames(sp, v.Spec), s.writers.check(v, sp)); err != nil {
 		return err
 	}
 	for _, as := range [][]spec.NetworkAttachment{v.Spec.Networks, sp.Networks} {

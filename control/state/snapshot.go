@@ -46,6 +46,8 @@ type snapshot struct {
 
 	Users []spec.User   `json:"users,omitempty" level:"12"`
 	Audit []AuditRecord `json:"audit,omitempty" level:"12"`
+
+	Leases []WriterLease `json:"leases,omitempty" level:"14"`
 }
 
 type networkSnapshot struct {
@@ -104,6 +106,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	}
 	out.Volumes, out.Moves = s.volumes.snapshot()
 	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
+	out.Leases = s.writers.leases
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
@@ -182,7 +185,7 @@ func restore(b []byte) (*State, error) {
 	if err := in.Trust.check(); err != nil {
 		return nil, err
 	}
-	s.trust, s.settings = in.Trust, in.Settings
+	s.trust, s.settings, s.writers.leases = in.Trust, in.Settings, in.Leases
 	s.proxy, s.routing.from = in.Proxy, s.index
 	s.certificates.restore(in.Certificates)
 	if err := s.restoreAddresses(in.Addresses); err != nil {

@@ -26,6 +26,7 @@ type State struct {
 	nodes      map[string]*node
 	blobs      map[string]*spec.Blob // secrets and configs
 	volumes    volumes
+	writers    writers
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
 	users users
@@ -154,6 +155,7 @@ func New() *State {
 		audit: newAuditLog(), publishers: map[uint16][]string{},
 	}
 	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
+	s.writers.env = s
 	return s
 }
 
@@ -574,6 +576,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.volumes.report(c.ReportVolumes)
 	case c.MoveVolume != nil:
 		return s.volumes.move(c.MoveVolume)
+	case c.EndLeases != nil:
+		return s.writers.end(c.EndLeases)
 	case c.UpdateCluster != nil:
 		return s.updateCluster(c.UpdateCluster)
 	case c.ChangeAddress != nil:

@@ -107,6 +107,7 @@ func (s *State) assign(t *task, n *node, asked []spec.NetworkAttachment) error {
 	t.Attachments = as
 	t.Node = n.ID
 	s.volumes.claim(t)
+	s.writers.begin(t, n)
 	return nil
 }
 
@@ -122,6 +123,9 @@ func (s *State) createTask(c *CreateTask) Result {
 	}
 	if err := s.checkStopSignal("", c.Spec.StopSignal); err != nil {
 		return Result{Err: fmt.Errorf("task %s: %w", c.Name, err)}
+	}
+	if c.Spec.SingleWriter || c.Spec.WriterLease != 0 {
+		return Result{Err: failf(ErrInvalid, "task %s: nothing replaces a single task, so single-writer is for services", c.Name)}
 	}
 	if h := c.Spec.Hostname; h != "" { // of services only it may be a template
 		if err := spec.ValidateHostname(h); err != nil {
@@ -354,6 +358,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	}
 	if st.Released {
 		t.Status.Released = false
+		s.writers.release(t)
 		s.free(t)
 	}
 }

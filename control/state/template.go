@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -41,7 +42,7 @@ func noticeable(t spec.TaskSpec) spec.TaskSpec {
 	}
 	t.Image = shortImage(t.Image)
 	t.Command = append([]string{}, t.Command...)
-	t.StopGrace = t.Grace()
+	t.StopGrace, t.WriterLease = t.Grace(), time.Duration(t.Lease())
 	t.Log.Size, t.Log.Files = cmp.Or(t.Log.Size, spec.DefaultLogSize), cmp.Or(t.Log.Files, spec.DefaultLogFiles)
 	// Of entries with one key, the order decides which one counts.
 	for _, list := range [][]string{t.Env, t.Ulimits} {

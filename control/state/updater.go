@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -122,7 +123,7 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 				return t, false
 			}
 		case spec.TaskPending:
-			if t != sp.best || sp.ending || t.why().Code == cause.WaitsForOld || awaitsMove(t) || p.waits(sv.v, t) {
+			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
 			until, past := p.past(max(t.Created, t.NotBefore), monitor)
@@ -378,7 +379,8 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 			p.op(ScheduleOp{Kind: OpWait, Task: t.ID, Version: t.Version, Cause: why})
 		}
 	}
-	if sv.up.Order == spec.StopFirst {
+	writer := p.s.writers.wait(sv.v, sp.slot, t, p.s.removed) // it may be of an earlier spec
+	if sv.up.Order == spec.StopFirst || writer.Code != "" {
 		switch {
 		case sp.stale != nil && sp.stale.Node != "":
 			why := p.nowhereBut(sv, sp)
@@ -396,7 +398,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 					p.stop(o, "")
 				}
 			}
-			wait(afterOld)
+			wait(cmp.Or(writer, afterOld))
 			return
 		}
 	}

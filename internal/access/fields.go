@@ -49,7 +49,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 		{Checked, Viewable}:  "secrets configs",
 		{Free, Discovery}:    "expose",
 		{Free, Viewable}: "command dir user stop_signal stop_grace_ms dns dns_search dns_options extra_hosts links " +
-			"attach stdin tty auto_remove health resources restart log",
+			"attach stdin tty auto_remove health resources restart log single_writer writer_lease_ms",
 		{Free, Private}:   "env",
 		{Admin, Viewable}: "network_of owner",
 	},

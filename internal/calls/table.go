@@ -94,6 +94,7 @@ var table = map[string]Call{
 	"Control/CheckEndpoints":    {Self, normal, nobody, byAgent, NodeRetries | Solo},
 	"Control/SyncVolumes":       {Self, normal, nobody, byAgent, NodeRetries | Tolerant | Solo},
 	"Control/TaskBlobs":         {Self, normal, nobody, byAgent, NodeRetries | Solo},
+	"Control/RenewLeases":       {Self, normal, nobody, byAgent, NodeRetries | Tolerant},
 	"Control/ProxyCertificates": {Self, normal, nobody, byAgent, NodeRetries}, // if it runs the proxy
 	"Control/ProxyChallenges":   {Self, normal, nobody, byAgent, NodeRetries}, // if it runs the proxy
 	"Control/ListAttachable":    {Self, normal, nobody, byAgent, ClientRetries | NodeRetries | Attaches},

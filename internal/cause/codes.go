@@ -22,6 +22,9 @@ const (
 	WaitsForMove  = "waits-for-move" // Volume, Node
 	WaitsForOld   = "waits-for-old"  // the replica that it replaces has not ended
 	WaitsForTurn  = "waits-for-turn" // Detail: too many other replicas are down to stop one more
+
+	WaitsForWriter = "waits-for-writer" // Node, Detail, Choices: a single writer may still run there
+	LeaseOver      = "lease-over"       // Detail: a single writer was ended, or not started, without a lease
 )
 
 // Codes of doctor's findings.

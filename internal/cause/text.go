@@ -40,6 +40,8 @@ func Headline(c spec.Cause) string {
 		return spec.WaitsForData + ": " + c.Arg(Detail)
 	case WaitsForMove:
 		return spec.WaitsForMove + " " + c.Arg(Volume) + " to " + c.Arg(Node)
+	case WaitsForWriter:
+		return "waits until the old writer has stopped: " + c.Arg(Detail)
 	case WaitsForOld:
 		return "waits for the end of the replica that it replaces"
 	}

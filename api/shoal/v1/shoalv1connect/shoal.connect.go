@@ -102,6 +102,8 @@ const (
 	ControlRemoveBlobProcedure = "/shoal.v1.Control/RemoveBlob"
 	// ControlTaskBlobsProcedure is the fully-qualified name of the Control's TaskBlobs RPC.
 	ControlTaskBlobsProcedure = "/shoal.v1.Control/TaskBlobs"
+	// ControlRenewLeasesProcedure is the fully-qualified name of the Control's RenewLeases RPC.
+	ControlRenewLeasesProcedure = "/shoal.v1.Control/RenewLeases"
 	// ControlListVolumesProcedure is the fully-qualified name of the Control's ListVolumes RPC.
 	ControlListVolumesProcedure = "/shoal.v1.Control/ListVolumes"
 	// ControlMoveVolumeProcedure is the fully-qualified name of the Control's MoveVolume RPC.
@@ -348,6 +350,8 @@ type ControlClient interface {
 	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
 	// TaskBlobs gives a node what its tasks need.
 	TaskBlobs(context.Context, *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error)
+	// RenewLeases lets a node's single writers start, or run on.
+	RenewLeases(context.Context, *connect.Request[v1.RenewLeasesRequest]) (*connect.Response[v1.RenewLeasesResponse], error)
 	// ListVolumes tells which nodes have which volumes, what is being moved, and what needs attention.
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
@@ -596,6 +600,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlTaskBlobsProcedure,
 			connect.WithSchema(controlMethods.ByName("TaskBlobs")),
+			connect.WithClientOptions(opts...),
+		),
+		renewLeases: connect.NewClient[v1.RenewLeasesRequest, v1.RenewLeasesResponse](
+			httpClient,
+			baseURL+ControlRenewLeasesProcedure,
+			connect.WithSchema(controlMethods.ByName("RenewLeases")),
 			connect.WithClientOptions(opts...),
 		),
 		listVolumes: connect.NewClient[v1.ListVolumesRequest, v1.ListVolumesResponse](
@@ -935,6 +945,7 @@ type controlClient struct {
 	listBlobs         *connect.Client[v1.ListBlobsRequest, v1.ListBlobsResponse]
 	removeBlob        *connect.Client[v1.RemoveBlobRequest, v1.RemoveBlobResponse]
 	taskBlobs         *connect.Client[v1.TaskBlobsRequest, v1.TaskBlobsResponse]
+	renewLeases       *connect.Client[v1.RenewLeasesRequest, v1.RenewLeasesResponse]
 	listVolumes       *connect.Client[v1.ListVolumesRequest, v1.ListVolumesResponse]
 	moveVolume        *connect.Client[v1.MoveVolumeRequest, v1.MoveVolumeResponse]
 	listRoutes        *connect.Client[v1.ListRoutesRequest, v1.ListRoutesResponse]
@@ -1116,6 +1127,11 @@ func (c *controlClient) RemoveBlob(ctx context.Context, req *connect.Request[v1.
 // TaskBlobs calls shoal.v1.Control.TaskBlobs.
 func (c *controlClient) TaskBlobs(ctx context.Context, req *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error) {
 	return c.taskBlobs.CallUnary(ctx, req)
+}
+
+// RenewLeases calls shoal.v1.Control.RenewLeases.
+func (c *controlClient) RenewLeases(ctx context.Context, req *connect.Request[v1.RenewLeasesRequest]) (*connect.Response[v1.RenewLeasesResponse], error) {
+	return c.renewLeases.CallUnary(ctx, req)
 }
 
 // ListVolumes calls shoal.v1.Control.ListVolumes.
@@ -1407,6 +1423,8 @@ type ControlHandler interface {
 	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
 	// TaskBlobs gives a node what its tasks need.
 	TaskBlobs(context.Context, *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error)
+	// RenewLeases lets a node's single writers start, or run on.
+	RenewLeases(context.Context, *connect.Request[v1.RenewLeasesRequest]) (*connect.Response[v1.RenewLeasesResponse], error)
 	// ListVolumes tells which nodes have which volumes, what is being moved, and what needs attention.
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
@@ -1651,6 +1669,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlTaskBlobsProcedure,
 		svc.TaskBlobs,
 		connect.WithSchema(controlMethods.ByName("TaskBlobs")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRenewLeasesHandler := connect.NewUnaryHandler(
+		ControlRenewLeasesProcedure,
+		svc.RenewLeases,
+		connect.WithSchema(controlMethods.ByName("RenewLeases")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlListVolumesHandler := connect.NewUnaryHandler(
@@ -2013,6 +2037,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlRemoveBlobHandler.ServeHTTP(w, r)
 		case ControlTaskBlobsProcedure:
 			controlTaskBlobsHandler.ServeHTTP(w, r)
+		case ControlRenewLeasesProcedure:
+			controlRenewLeasesHandler.ServeHTTP(w, r)
 		case ControlListVolumesProcedure:
 			controlListVolumesHandler.ServeHTTP(w, r)
 		case ControlMoveVolumeProcedure:
@@ -2226,6 +2252,10 @@ func (UnimplementedControlHandler) RemoveBlob(context.Context, *connect.Request[
 
 func (UnimplementedControlHandler) TaskBlobs(context.Context, *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.TaskBlobs is not implemented"))
+}
+
+func (UnimplementedControlHandler) RenewLeases(context.Context, *connect.Request[v1.RenewLeasesRequest]) (*connect.Response[v1.RenewLeasesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RenewLeases is not implemented"))
 }
 
 func (UnimplementedControlHandler) ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error) {

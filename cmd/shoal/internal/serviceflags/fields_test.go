@@ -48,6 +48,7 @@ var exceptions = []struct {
 
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
+	{"Task.SingleWriter Task.WriterLease", viaDocker, "Swarm lacks it"},
 	{"Routes", viaDocker, "Swarm lacks it, and a label sets it"},
 	{"Task.Container.API", viaDocker | viaStack, "Swarm and Compose lack it, and a label sets it"},
 	{"Attach ListenTimeout Ports.NAT", viaDocker | viaStack, "Swarm and Compose lack it"},

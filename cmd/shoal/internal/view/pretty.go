@@ -126,6 +126,9 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.line(1, "Mount", fmt.Sprintf("%s %s at %s", m.Type, m.Source, m.Target))
 	}
 	p.line(1, "On Missing Volume", v.Spec.OnMissingVolume)
+	if t.SingleWriter {
+		p.line(1, "Single Writer", "with a lease of "+t.Lease().String())
+	}
 	for _, r := range t.Secrets {
 		p.line(1, "Secret", r.Name+" at "+r.Path(spec.KindSecret, t.Image != ""))
 	}

@@ -67,6 +67,9 @@ services:
       rollback_config: *policy
       x-shoal: {lb: hash, affinity: client-ip, weight-label: node.labels.w, prefer: node, on-missing-volume: empty,
         egress: public, publish: ["public:8443:8443"]}
+  alone:
+    image: plain
+    deploy: {x-shoal: {single-writer: true, writer-lease: 7s}}
 networks: {app: {}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {pw: {external: true}}

@@ -1,0 +1,29 @@
+package stack
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// parseSingleWriter reads the key single-writer. It takes the words that Compose takes for its own switches.
+func parseSingleWriter(word string) (bool, error) {
+	switch strings.ToLower(word) {
+	case "true", "yes", "y", "on":
+		return true, nil
+	case "false", "no", "n", "off":
+		return false, nil
+	}
+	return false, fmt.Errorf("%q: use true or false", word)
+}
+
+// parseWriterLease reads the key writer-lease.
+func parseWriterLease(word string) (time.Duration, error) {
+	d, err := time.ParseDuration(word)
+	if err != nil {
+		return 0, fmt.Errorf("%q: use a time with its unit, like 20s", word)
+	}
+	return d, spec.ValidateWriterLease(d)
+}
