@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/mount"
-
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -141,7 +139,7 @@ func (s *Store) mountPlugin(ctx context.Context, v Volume) error {
 		err = s.notOwn(v.Name, dir)
 	}
 	if err == nil {
-		err = (&mount.Mount{Type: "bind", Source: dir, Options: []string{"bind"}}).Mount(v.Path)
+		err = bindTree(dir, v.Path)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("volume %s: %w", v.Name, err), s.unmountPlugin(context.WithoutCancel(ctx), v))

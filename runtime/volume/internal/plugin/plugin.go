@@ -37,7 +37,7 @@ type Volume struct {
 type request struct {
 	Name string            `json:",omitempty"`
 	ID   string            `json:",omitempty"`
-	Opts map[string]string `json:",omitempty"`
+	Opts map[string]string `json:",omitzero"`
 }
 
 type answer struct {
@@ -108,6 +108,9 @@ func (p *Plugin) activate(ctx context.Context) (volumes, global bool, err error)
 func (p *Plugin) Create(ctx context.Context, name string, opts map[string]string) error {
 	if p.Has(ctx, name) {
 		return nil
+	}
+	if opts == nil {
+		opts = map[string]string{} // Docker always sends the key, and some plugins need it
 	}
 	_, err := p.call(ctx, changeTime, "VolumeDriver.Create", request{Name: name, Opts: opts})
 	if err != nil && p.Has(ctx, name) {
