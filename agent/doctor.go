@@ -9,6 +9,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/agent/internal/writers"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
@@ -36,6 +37,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Services,
 		checks.Canaries,
 		checks.Volumes,
+		writers.Advice{Volumes: cfg.Volumes}.Check,
 		m.certs.Check,
 		checks.Rules,
 		disk.Faults(m.diskFaults).Check,

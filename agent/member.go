@@ -35,6 +35,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	"github.com/shoalnet/shoal/agent/internal/usage"
+	"github.com/shoalnet/shoal/agent/internal/writers"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
@@ -93,6 +94,7 @@ type member struct {
 	addresses  *holder.Keeper
 	encryption *encryption.Status
 	tasks      *runner.Tasks
+	writers    *writers.Renewer
 	taskNode   *tasknode.Node
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
@@ -186,6 +188,7 @@ func (m *member) start() error {
 		Answered: m.reports.Answered, Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
 	}
 	m.run(stream.Run)
+	m.run(m.writers.Run)
 	m.run(m.cache.Run)
 	m.wg.Go(func() { m.reports.Follow(m.ctx, m.applied) })
 	m.wg.Go(func() { m.reports.Run(m.ctx, m.reported()) })

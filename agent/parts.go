@@ -30,6 +30,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	"github.com/shoalnet/shoal/agent/internal/usage"
+	"github.com/shoalnet/shoal/agent/internal/writers"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
@@ -140,13 +141,18 @@ func (m *member) buildTasks(id identity.Identity) {
 		Reader: m.cfg.Requests, File: m.cfg.RequestsFile, Instance: m.cfg.Instance,
 		Assignment: m.assigned.Get, Log: m.log,
 	})
+	leaser, _ := m.cfg.Runtime.(runtime.Leaser)
+	m.writers = writers.New(writers.Config{
+		Node: id.NodeID, Managers: m.client, Runtime: leaser, Log: m.log,
+		Running: func() map[string]spec.Lease { return m.tasks.Writers() },
+	})
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(),
 		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
-		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Journal: m.journal, Log: m.log,
-		FrozenDir: filepath.Join(m.cfg.DataDir, "frozen"),
+		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
+		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
 	m.taskNode = tasknode.New(tasknode.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,

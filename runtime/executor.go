@@ -44,6 +44,9 @@ type Box struct {
 	// Ulimits are the program's limits, as NAME=SOFT[:HARD]: those of the task's spec, and
 	// the agent's defaults.
 	Ulimits []string
+	// Admit is set for a single writer. Start calls it with the first process of the task's PID namespace, before the
+	// program runs, and fails if it fails.
+	Admit func(pid int) error
 }
 
 // BlobFile names the file of a task's secret or config, by its place in the spec.

@@ -438,6 +438,11 @@ func (e *Executor) start(ctx context.Context, b runtime.Box) (_ int, err error) 
 	if err := checkReadOnly(int(t.Pid()), m.places); err != nil {
 		return 0, err
 	}
+	if b.Admit != nil {
+		if err := b.Admit(int(t.Pid())); err != nil {
+			return 0, err
+		}
+	}
 	fault, runc := examine(t.Pid(), b.Spec), program(t.Pid())
 	if err := t.Start(ctx); err != nil {
 		return 0, startError(e.unavailable(err))

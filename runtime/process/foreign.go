@@ -209,6 +209,9 @@ func (r *Runtime) startForeign(ctx context.Context, id string) error {
 	if _, _, err := r.call(id, request{Op: "await"}, attachWait+callTimeout); err != nil {
 		return err
 	}
+	if b.Spec.SingleWriter {
+		b.Admit = func(pid int) error { return r.callLease(id, request{Op: "admit", PID: pid}, callTimeout) }
+	}
 	pid, err := x.Start(ctx, b)
 	if err != nil {
 		if ctx.Err() != nil {

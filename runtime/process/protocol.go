@@ -14,12 +14,13 @@ import (
 // socket: a request, an answer; after "watch", an answer per change.
 
 type request struct {
-	Op     string        `json:"op"` // start, stop, signal, dns, attach, watch, record, shutdown; of an executor's program: await, started, ended
+	Op     string        `json:"op"` // start, stop, signal, dns, attach, watch, record, lease, shutdown; of an executor's program: await, admit, started, ended
 	Signal int           `json:"signal,omitempty"`
 	Grace  time.Duration `json:"grace,omitempty"`
 	PID    int           `json:"pid,omitempty"`
 	Code   int           `json:"code,omitempty"`
 	Err    string        `json:"err,omitempty"`
+	From   time.Duration `json:"from,omitempty"` // of the operation lease: see runtime.Leaser
 }
 
 type response struct {
@@ -27,6 +28,8 @@ type response struct {
 	Status  runtime.Status `json:"status"`
 	InitPID int            `json:"init_pid,omitempty"`
 	ShimPID int            `json:"shim_pid,omitempty"`
+
+	LeaseOver bool `json:"lease_over,omitempty"` // Err is runtime.ErrLeaseOver
 }
 
 // callOn asks a shim one thing, and closes the connection.

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,7 @@ import (
 	"github.com/shoalnet/shoal/internal/proc"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/runtime/process/internal/lease"
 )
 
 // Words by which this binary is told to be one of the helpers.
@@ -63,6 +65,8 @@ func Dispatch(args []string) (handled bool, exitCode int) {
 		return true, keepMain(args[2:])
 	case confineWord:
 		return true, confineMain(args[2:])
+	case lease.GuardWord:
+		return true, lease.GuardMain(args[2:])
 	case copyWord:
 		return true, copyMain(args[2:])
 	}
@@ -98,6 +102,9 @@ type shim struct {
 	log *logWriter
 
 	docker *net.UnixListener // of Docker's API; nil: the task has none
+
+	lease *lease.Lease // nil: the task is no single writer
+	guard atomic.Pointer[lease.Guard]
 
 	programIn *os.File // the program's end of its standard input or terminal, until it runs
 	stdin     *os.File // the other end, open until the caller has no more
@@ -172,6 +179,9 @@ func shimMain(args []string) int {
 	}
 	s.status = runtime.Status{ID: s.task.ID, Name: s.task.Name, State: runtime.Created, Sandbox: runtime.Sandbox{Netns: s.task.Netns, DNSPort: port}}
 	if err := s.startLogDriver(); err != nil {
+		return fail(err)
+	}
+	if err := s.openLease(); err != nil {
 		return fail(err)
 	}
 	open := s.openInput
@@ -279,7 +289,7 @@ func (s *shim) serve(c *net.UnixConn) {
 		r := response{Status: s.status, InitPID: s.initPID, ShimPID: os.Getpid()}
 		s.mu.Unlock()
 		if err != nil {
-			r.Err = err.Error()
+			r.Err, r.LeaseOver = err.Error(), errors.Is(err, runtime.ErrLeaseOver)
 		}
 		_ = fdmsg.Send(c, r, fds...)
 	}
@@ -306,6 +316,10 @@ func (s *shim) serve(c *net.UnixConn) {
 	case "stop":
 		s.stop(syscall.Signal(req.Signal), req.Grace)
 		answer(nil)
+	case "lease":
+		answer(s.lease.Renew(req.From))
+	case "admit":
+		answer(s.admit(req.PID))
 	case "halt":
 		s.goesDown()
 		answer(nil)
@@ -500,11 +514,19 @@ func (s *shim) runInit(started func()) error {
 	logs.Go(func() { s.log.copy(outR, io.TeeReader(outR, &s.out), false) })
 	logs.Go(func() { s.log.copy(logErrR, io.TeeReader(logErrR, &s.err), true) })
 	<-s.begin
-	_, _ = gateW.Write([]byte{1})
+	refused := s.lease.Admit(cmd.Process.Pid)
+	if refused == nil {
+		_, _ = gateW.Write([]byte{1})
+	} else {
+		_ = cmd.Process.Kill()
+	}
 	gateW.Close()
 	// init closes the pipe without a word once the program is executed.
 	msg, _ := readAll(errR, 4096)
 	startErr := string(msg)
+	if refused != nil {
+		startErr = refused.Error()
+	}
 	if startErr == "" {
 		pid := childOf(cmd.Process.Pid)
 		s.mu.Lock()
@@ -542,6 +564,7 @@ func (s *shim) runInit(started func()) error {
 // finish takes the rest of the output, and keeps and tells how the program ended;
 // startErr is why it did not start.
 func (s *shim) finish(logs *sync.WaitGroup, code int, startErr string) {
+	leaseOver := s.closeLease()
 	// The kernel has killed the rest of the PID namespace, so the pipes end. Who
 	// is attached and slow must not hold that up.
 	s.out.finish()
@@ -558,7 +581,9 @@ func (s *shim) finish(logs *sync.WaitGroup, code int, startErr string) {
 		startErr = "stopped with its machine"
 	}
 	s.mu.Unlock()
-	if startErr == "" {
+	if leaseOver {
+		startErr, final.Cause = runtime.ErrLeaseOver.Error(), cause.New(cause.LeaseOver)
+	} else if startErr == "" {
 		if startErr = outOfMemory(s.cgroup, code); startErr != "" {
 			final.Cause = cause.New(cause.OutOfMemory)
 		}

@@ -98,5 +98,8 @@ func (m *Tasks) start(t spec.Task, asked *spec.TaskSpec, found *runtime.Status) 
 	}
 	r.backend.wake = make(chan struct{}, 1)
 	m.runners[t.ID] = r
+	if t.Spec.SingleWriter && r.program.Running {
+		m.cfg.Leases.Wake()
+	}
 	m.busy.Go(func() { r.run(m.work, found) })
 }

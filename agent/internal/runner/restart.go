@@ -32,7 +32,8 @@ func (r *runner) rest(ctx context.Context) bool {
 	task, end, fell := r.task, r.status, r.fell
 	r.mu.Unlock()
 	var look <-chan time.Time
-	if fell && task.Service != "" {
+	// The release of a single writer may still reach the managers, who would then start its replacement.
+	if fell && task.Service != "" && !task.Spec.SingleWriter {
 		t := time.NewTicker(alonePoll)
 		defer t.Stop()
 		look = t.C

@@ -47,6 +47,10 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 		r.state(spec.TaskPreparing, cause.Otherf("waiting %s before it starts again", wait.Round(time.Millisecond)))
 		r.waitUnless(ctx, wait)
 	}
+	if err := r.awaitLease(ctx, t); err != nil {
+		return err
+	}
+	defer r.setLeased(false)
 	if ctx.Err() != nil || r.cancelled() {
 		return errNotStarted
 	}

@@ -95,6 +95,8 @@ type Config struct {
 	// FrozenDir has a file for each task that Freeze has frozen, so that the next agent thaws it.
 	FrozenDir string
 
+	Leases Leases // needed only for single writers
+
 	Journal *journal.Journal // may be nil
 	Log     *slog.Logger
 }
@@ -115,6 +117,7 @@ type Tasks struct {
 
 	mu       sync.Mutex
 	runners  map[string]*runner
+	leased   map[string]bool // single writers that have their leases, and are being started
 	adopted  bool
 	assigned bool // by the managers, since this agent started
 	left     bool // the node is out of the cluster: see StopAll
@@ -122,7 +125,7 @@ type Tasks struct {
 
 // New returns a node's tasks. Call Begin before any other method.
 func New(cfg Config) *Tasks {
-	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}}
+	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}, leased: map[string]bool{}}
 }
 
 // Begin connects the tasks to their node. Their runners and name servers end with ctx.

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"time"
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
@@ -38,6 +39,7 @@ type Machine struct {
 
 	node      *fleet.Node // nil: the machine is off
 	programs  *programs
+	leased    *leased
 	images    *images
 	ports     *ingresstest.Fake
 	proxy     *proxy
@@ -88,13 +90,14 @@ func (m *Machine) Start() (err error) {
 func (m *Machine) equip(cfg *agent.Config) {
 	if m.images == nil {
 		m.programs = &programs{dir: m.DataDir() + "-tasks", tasks: map[string]*task{}}
+		m.leased = &leased{programs: m.programs, timers: map[chan struct{}]*time.Timer{}}
 		m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
 		m.programs.images, m.ready = m.images, make(chan struct{})
 	}
 	cfg.Ready = func() { m.ready <- struct{}{} }
 	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
 	m.programs.boot(cfg.Runtime, cfg.Volumes)
-	cfg.Runtime, cfg.Images = m.programs, m.images
+	cfg.Runtime, cfg.Images = m.leased, m.images
 	m.ports, m.proxy, m.devices = ingresstest.NewFake(), &proxy{socket: m.DataDir() + "-proxy.sock"}, newDevices(m.Addr, m.Switch)
 	cfg.Ingress, cfg.Overlay = m.ports, egressLinks{cfg.Overlay, m.ports}
 	cfg.Proxy, cfg.Gossip = m.proxy.machine(), m.Gossip
