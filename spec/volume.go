@@ -158,6 +158,9 @@ const (
 	VolumeFailsOver = "fails-over" // a service of an earlier version would start without its data
 	VolumeStays     = "stays"      // a replica can't leave its node
 	VolumeHeldUp    = "move"       // a move can't end
+	VolumeLost      = "lost"       // the node no longer has the data
+	VolumeReader    = "reader"     // a replica reads another copy than the one that is written
+	VolumeMajority  = "majority"   // one node has most members of a service
 )
 
 // What a drain does to a replica that writes to a volume of the node.

@@ -145,7 +145,7 @@ func (s *State) stays(v *service, t *task) bool {
 	if t.Node == "" {
 		return true
 	}
-	return !s.leaves(t) && allow(s.rulesOf(v), s.nodes[t.Node].Node)
+	return !s.leaves(t) && allow(s.rulesOf(v), s.nodes[t.Node].Node) && !s.volumes.returns(v, t)
 }
 
 // leaves reports whether a task has to leave its node, whatever becomes of its service.

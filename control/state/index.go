@@ -36,6 +36,7 @@ func (s *State) renew(v *service) {
 	v.Version = s.index
 	s.indexService(v)
 	s.stirService(v)
+	s.volumes.serviceChanged(v)
 	s.renewed = append(s.renewed, v)
 }
 

@@ -65,6 +65,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if was < levelVolumes && s.volumes.tracked() {
 		s.adoptVolumes()
 	}
+	if was < LevelData && s.volumes.followsData() {
+		s.volumes.restored = s.index // each node asks what to guard
+	}
 	return Result{}
 }
 

@@ -194,14 +194,19 @@ func (s *State) homes(v *service) (out []*node) {
 // scaleDown removes k slots, such that the rest can be spread evenly. Slots whose
 // task has no place yet, or must give its place to another anyway, can still go
 // anywhere: they are removed first while enough of them are left to fill the
-// other nodes up. Else it is the turn of the node with most.
+// other nodes up. Else it is the turn of the node with most. The slot with the service's first data stays.
 func (p *planner) scaleDown(sv *servicePlan, k int) {
 	p.prepare(nil)
 	p.group(sv)
 	byNode := make([][]int, len(p.nodes)) // indices into slots, ascending
 	var free, stale []int
+	counts, keeper := make([]int, len(byNode)), p.keeper(sv)
 	for i := range p.slots {
 		switch sp := &p.slots[i]; {
+		case i == keeper:
+			if sp.best != nil && sp.best.Node != "" {
+				counts[p.idx[sp.best.Node]]++
+			}
 		case sp.best != nil && sp.best.Node != "":
 			at := p.idx[sp.best.Node]
 			byNode[at] = append(byNode[at], i)
@@ -212,15 +217,17 @@ func (p *planner) scaleDown(sv *servicePlan, k int) {
 		}
 	}
 	free = append(stale, free...) // taken from the end: those that run go last
-	counts := make([]int, len(byNode))
 	for i, l := range byNode {
-		counts[i] = len(l)
+		counts[i] += len(l)
 	}
 	for ; k > 0 && !p.full(); k-- {
 		most := -1
 		var key, mostKey []int
 		crowds := sv.crowds(counts)
 		for i := range p.nodes {
+			if keeper >= 0 && len(byNode[i]) == 0 {
+				continue
+			}
 			if key = append(crowds.of(key[:0], i), counts[i], p.total[i]); most < 0 || slices.Compare(key, mostKey) >= 0 {
 				most, mostKey = i, slices.Clone(key)
 			}
@@ -230,7 +237,7 @@ func (p *planner) scaleDown(sv *servicePlan, k int) {
 			gap := 0 // what it takes to bring every node within one of the fullest
 			for i, n := range p.nodes {
 				if assignable(n) && (sv.fits == nil || sv.fits[i]) {
-					gap += max(0, len(byNode[most])-1-len(byNode[i]))
+					gap += max(0, counts[most]-1-counts[i])
 				}
 			}
 			even = gap < len(free)

@@ -1,6 +1,10 @@
 package state
 
-import "github.com/shoalnet/shoal/spec"
+import (
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
 
 // A service that is updated stop-first has at most one task in each slot that runs, or may
 // run: such tasks write to the same files, or have a lock that the next one needs. So no
@@ -25,7 +29,48 @@ func (s *State) occupied(v *service, slot int, but *task) bool {
 			return true
 		}
 	}
-	return false
+	if s.level < LevelData {
+		return false
+	}
+	for _, o := range s.removed { // and so has a renamed one
+		if slices.ContainsFunc(o.tasks, func(t *task) bool { return s.mayRun(t) && writeSame(t.Spec, v.Spec.Task) }) {
+			return true
+		}
+	}
+	// The only replica isn't always in the same slot.
+	if !v.Spec.Global() && v.Spec.Replicas == 1 && v.Spec.Task.WritesNode() &&
+		slices.ContainsFunc(v.tasks, func(t *task) bool { return t.Desired == spec.DesiredRemove && s.mayRun(t) }) {
+		return true
+	}
+	return slices.ContainsFunc(s.volumes.formerWriters(v, slot), s.mayRun)
+}
+
+// writeSame reports whether two templates write to the same directory or named volume.
+func writeSame(a, b spec.TaskSpec) bool {
+	return slices.ContainsFunc(a.Mounts, func(m spec.Mount) bool {
+		return slices.ContainsFunc(b.Mounts, func(o spec.Mount) bool {
+			return m.Type == o.Type && m.Source == o.Source && m.Source != "" && !m.ReadOnly && !o.ReadOnly
+		})
+	})
+}
+
+// formerWriters returns the tasks that write to a slot's own volumes, though their services no longer do.
+func (vs *volumes) formerWriters(v *service, slot int) (out []*task) {
+	for _, u := range v.VolumeUses(slot) {
+		vol := vs.byName[u.Name]
+		if vol == nil || !u.Own || !u.Writes {
+			continue
+		}
+		for node := range vol.copies {
+			for _, t := range vs.holders(node, u.Name) {
+				o := vs.env.serviceOf(t)
+				if o != nil && o.ID != v.ID && vs.writes(t, u.Name) && (o.removed || !o.use(t.Slot, u.Name).Writes) {
+					out = append(out, t)
+				}
+			}
+		}
+	}
+	return out
 }
 
 func (s *State) occupies(v *service, slot int, but *task) bool {

@@ -100,7 +100,7 @@ func (p *planner) stays(sv *servicePlan, t *task) bool {
 		return true
 	}
 	i, ok := p.idx[t.Node]
-	return ok && !p.s.leaves(t) && (sv.stay == nil || sv.stay[i])
+	return ok && !p.s.leaves(t) && (sv.stay == nil || sv.stay[i]) && !p.s.volumes.returns(sv.v, t)
 }
 
 // prepare counts tasks by node.

@@ -110,8 +110,11 @@ type servicePlan struct {
 	ready   bool        // counts and fails are made
 	started int         // slots on their way to the current template
 	up      updater
-	missing bool  // there are to be more slots
-	without *task // pick looks as if this one were gone
+	down    []outage // see [planner.down]
+	counted bool     // down is made
+	held    bool     // a pending task says what the budget waits for
+	missing bool     // there are to be more slots
+	without *task    // pick looks as if this one were gone
 	// only replaces the check whether a node takes new tasks; nil: the ready and active nodes do.
 	only   func(node int) bool
 	mode   mode
@@ -134,7 +137,9 @@ type slotPlan struct {
 	ending bool
 	begun  bool // counted as being replaced
 	failed bool // its replacement failed, in the eyes of the update
-	asleep bool // its node is away, or takes nothing: nothing is decided for it
+	// excused: the update's settings let it go on over that failure, so the budget doesn't count it
+	excused bool
+	asleep  bool // its node is away, or takes nothing: nothing is decided for it
 }
 
 // service plans for one service: its mode decides which slots there are, the updater

@@ -34,6 +34,11 @@ func policy(v *service) spec.UpdateConfig {
 // returns false when the plan is full, or the service must be looked at anew.
 func (p *planner) update(sv *servicePlan) bool {
 	sv.up = updater{UpdateConfig: policy(sv.v), st: sv.v.Update}
+	if stalled(sv.up.st) && p.waitFor(sv.v, p.down(sv), 1).Text == "" {
+		state, message := resumed(sv.up.st)
+		p.turn(sv, state, message, nil)
+		return false
+	}
 	if sv.up.st.Active() {
 		if p.judge(sv); sv.up.over {
 			return false
@@ -123,7 +128,7 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 				return t, false
 			}
 		case spec.TaskPending:
-			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || p.waits(sv.v, t) {
+			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || awaitsTurn(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
 			until, past := p.past(max(t.Created, t.NotBefore), monitor)
@@ -143,7 +148,7 @@ func (p *planner) judge(sv *servicePlan) {
 	var first *task
 	var firstSlot *slotPlan
 	unplaced := false
-	failed, slots, open := 0, 0, 0
+	failed, waiting, slots, open := 0, 0, 0, 0
 	last, replaced := u.st.StartedAt, false
 	for i := range p.slots {
 		sp := &p.slots[i]
@@ -156,7 +161,10 @@ func (p *planner) judge(sv *servicePlan) {
 			if failed++; first == nil {
 				first, firstSlot, unplaced = t, sp, noPlace
 			}
-			sp.failed = true
+			if noPlace && sp.stale == nil {
+				waiting++
+			}
+			sp.failed, sp.excused = true, t.why().Code != cause.WaitsForData
 		}
 		if u.ofUpdate(v, sp.best) && running(sp.best) {
 			if !replaced {
@@ -168,7 +176,22 @@ func (p *planner) judge(sv *servicePlan) {
 			open++
 		}
 	}
-	if failed > 0 && u.FailureAction != spec.FailureContinue && float64(failed) > u.MaxFailureRatio*float64(slots) {
+	tooMany := func(n int) bool {
+		return n > 0 && u.FailureAction != spec.FailureContinue && float64(n) > u.MaxFailureRatio*float64(slots)
+	}
+	for i := range p.slots {
+		p.slots[i].excused = p.slots[i].excused && !tooMany(failed)
+	}
+	if waiting > 0 && !tooMany(failed-waiting) {
+		if w := p.stall(sv); w.Text != "" {
+			state, what := u.paused()
+			p.op(ScheduleOp{Kind: OpUpdate, Service: v.ID, ServiceVersion: v.Version, State: state, Cause: w.cause(),
+				Message: what + ": it " + w.Text + "; it goes on when that replica runs"})
+			u.over = true
+			return
+		}
+	}
+	if tooMany(failed) {
 		state, what := u.paused()
 		if !u.st.Back() && u.FailureAction == spec.FailureRollback && v.Previous != nil {
 			state, what = spec.RollbackStarted, "update rolled back"
@@ -306,10 +329,11 @@ func (p *planner) replace(sv *servicePlan, sp *slotPlan) {
 			}
 			return
 		}
-		if attempt, at, ok = p.restart(sv.v, sp.last); !leave && running(sp.stale) && attempt > lockTries {
-			p.stop(sp.stale, "")
+		if attempt, at, ok = p.restart(sv.v, sp.last); !leave && running(sp.stale) && attempt > lockTries &&
+			p.turnFor(sv, sp).Text == "" {
+			p.stopEarly(sv, sp)
 		}
-	} else if leave && running(sp.stale) {
+	} else if leave && p.serves(sp.stale) {
 		if !sv.mayBegin(sp) {
 			return
 		}
@@ -335,6 +359,9 @@ func (p *planner) createIn(sv *servicePlan, sp *slotPlan, attempt int, at int64)
 // afterOld is why a task waits whose slot stops first.
 var afterOld = cause.New(cause.WaitsForOld)
 
+// awaitsTurn reports whether a task has no node because the budget doesn't let the one that it replaces stop.
+func awaitsTurn(t *task) bool { return t.Node == "" && t.why().Code == cause.WaitsForTurn }
+
 // createAfter makes a task that waits for the end of the one that it replaces.
 func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int64) {
 	o := p.creation(sv, sp.slot, attempt)
@@ -344,8 +371,12 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 		p.again(at)
 	} else if why := p.nowhereBut(sv, sp); why.Code != "" && !p.s.leaves(sp.stale) {
 		o.Cause = why
+	} else if w := p.turnFor(sv, sp); w.Text == "" {
+		defer p.stopEarly(sv, sp)
+	} else if sv.held {
+		return
 	} else {
-		defer p.stop(sp.stale, "")
+		o.Cause, sv.held = w.cause(), true
 	}
 	p.op(o)
 }
@@ -379,6 +410,14 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 			p.op(ScheduleOp{Kind: OpWait, Task: t.ID, Version: t.Version, Cause: why})
 		}
 	}
+	stopOld := func(why spec.Cause) {
+		if w := p.turnFor(sv, sp); w.Text != "" {
+			why, sv.held = w.cause(), true
+		} else {
+			p.stopEarly(sv, sp)
+		}
+		wait(why)
+	}
 	writer := p.s.writers.wait(sv.v, sp.slot, t, p.s.removed) // it may be of an earlier spec
 	if sv.up.Order == spec.StopFirst || writer.Code != "" {
 		switch {
@@ -388,8 +427,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 				wait(why)
 				return
 			}
-			p.stop(sp.stale, "")
-			wait(afterOld)
+			stopOld(afterOld)
 			return
 		case sp.ending || p.s.occupied(sv.v, sp.slot, t):
 			// One that was lost with its node may run there again, and nobody else ends it.
@@ -408,20 +446,27 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 		sv.begin(sp)
 		return
 	}
-	wait(why)
 	if sp.stale == nil {
+		wait(why)
 		return
 	}
 	// The new one may need what the old one has: a port of the node, an address, room.
 	// Who changed nodes' labels wants the tasks away; who changed the service has perhaps
 	// mistyped, and keeps what runs.
 	if p.s.leaves(sp.stale) || (!sv.up.st.Active() && !p.stays(sv, sp.stale)) || p.nowhereBut(sv, sp).Code == "" {
-		p.stop(sp.stale, "")
+		stopOld(why)
+	} else {
+		wait(why)
 	}
 }
 
 // turnUpdate carries out what judge decided.
 func (s *State) turnUpdate(v *service, op ScheduleOp, now int64) bool {
+	if state, _ := resumed(v.Update); stalled(v.Update) && op.State == state {
+		s.event("service", "update", v.ID, v.Spec.Name, "updatestate.old", v.Update.State, "updatestate.new", state)
+		v.Update = &spec.UpdateStatus{State: state, StartedAt: now, Since: s.since(), Message: op.Message}
+		return true
+	}
 	if !v.Update.Active() {
 		return false
 	}

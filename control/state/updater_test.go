@@ -65,6 +65,7 @@ func updateCluster(t tb, nodes, replicas int, fn func(*spec.ServiceSpec)) (*clus
 	c := newCluster(t)
 	_, c.strict = t.(*testing.T)
 	c.joinAll(nodes)
+	c.must(Command{RaiseLevel: &RaiseLevel{Level: Level}})
 	sp := svcSpec("web", replicas)
 	env("1")(&sp)
 	if fn != nil {

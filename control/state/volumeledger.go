@@ -45,6 +45,10 @@ type volumeCopy struct {
 	Version uint64 `json:"version,omitempty" level:"8"`
 	// Stack is the one that its labels name.
 	Stack string `json:"stack,omitempty" level:"12"`
+	// Lost is set while its node no longer has its data.
+	Lost bool `json:"lost,omitempty" level:"14"`
+	// Extra is the index at which a service got it beside the copy that it had first; 0: it is the first.
+	Extra uint64 `json:"extra,omitempty" level:"14"`
 }
 
 func newLedger() ledger {
@@ -94,7 +98,10 @@ func (l *ledger) drop(v *volume, node string) {
 // transfer notes that the data of one node's copy is on another node now, and its homes with it.
 func (l *ledger) transfer(name, from, to string, index uint64) {
 	v, c := l.ensure(name, to, index)
-	c.Empty, c.Used, c.LeftBy, c.Created = false, index, "", 0
+	c.Empty, c.Used, c.LeftBy, c.Created, c.Lost, c.Extra = false, index, "", 0, false, 0
+	if old := v.copies[from]; old != nil {
+		c.Extra = old.Extra
+	}
 	v.rehome(from, to, func(string) bool { return true })
 	l.drop(v, from)
 }
@@ -126,15 +133,27 @@ func (v *volume) setHome(service string, slot int, node string) {
 }
 
 // home returns the ID of the node with a replica's data, or "". The replica that owns the volume gets the data of
-// its service's other slots, too: the only replica of a service isn't always in the same slot.
+// its service's other slots, too: the only replica of a service isn't always in the same slot. Of several copies,
+// it gets the one that the service had first.
 func (v *volume) home(service string, slot int, own bool) string {
 	slots := v.homes[service]
-	if node := slots[slot]; node != "" || !own || len(slots) == 0 {
+	if node := slots[slot]; !own || len(slots) == 0 || node != "" && v.copies[node].Extra == 0 {
 		return node
 	}
 	return slices.MaxFunc(slices.Collect(maps.Values(slots)), func(a, b string) int {
-		return cmp.Or(cmp.Compare(v.copies[a].Used, v.copies[b].Used), cmp.Compare(a, b))
+		x, y := v.copies[a], v.copies[b]
+		return cmp.Or(cmp.Compare(y.Extra, x.Extra), cmp.Compare(x.Used, y.Used), cmp.Compare(a, b))
 	})
+}
+
+// isHome reports whether a replica of any service, also of a removed one, has its home on a node.
+func (v *volume) isHome(node string) bool {
+	for service := range v.homes {
+		if v.hasHome(service, node) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasHome reports whether a replica of the service has its home on a node.
@@ -149,6 +168,9 @@ func (v *volume) hasHome(service, node string) bool {
 
 // ranked returns the copies on nodes of the cluster: first those that were written to last, and empty ones last.
 func (v *volume) ranked() []*volumeCopy {
+	if v == nil {
+		return nil
+	}
 	out := slices.DeleteFunc(slices.Collect(maps.Values(v.copies)), func(c *volumeCopy) bool { return c.Removed != "" })
 	slices.SortFunc(out, func(a, b *volumeCopy) int {
 		return cmp.Or(cmp.Compare(b.rank(), a.rank()), cmp.Compare(a.Node, b.Node))
@@ -168,6 +190,9 @@ func (v *volume) newest() []*volumeCopy {
 func (c *volumeCopy) rank() uint64 {
 	if c.Empty && !c.Mounted {
 		return 0
+	}
+	if c.Extra != 0 {
+		return 1
 	}
 	return c.Used + 1
 }

@@ -104,10 +104,16 @@ func blocks(m *spec.VolumeMove, node string) bool {
 }
 
 // evicted reports whether a task has to stop for the move of one of its volumes.
-func (vs *volumes) evicted(t *task) bool {
-	return len(t.volumes.Names) > 0 && slices.ContainsFunc(vs.moves, func(m *spec.VolumeMove) bool {
-		return m.Phase == spec.MoveStopping && m.From == t.Node && t.mounts(m.Volumes...)
-	})
+func (vs *volumes) evicted(t *task) bool { return vs.evictedBy(t) != nil }
+
+// evictedBy returns the move that a task has to stop for, or nil.
+func (vs *volumes) evictedBy(t *task) *spec.VolumeMove {
+	for _, m := range vs.moves {
+		if m.Phase == spec.MoveStopping && m.From == t.Node && t.mounts(m.Volumes...) {
+			return m
+		}
+	}
+	return nil
 }
 
 // replica is a slot of a service.
@@ -122,9 +128,18 @@ func (r replica) active() bool {
 }
 
 // moveGroup returns the volumes that have to leave a node together with the given ones, sorted, and the replicas
-// that write to them.
+// that write to them. A volume that one of these replicas or a reader only reads is taken along in a drain.
 func (vs *volumes) moveGroup(node string, names ...string) (volumes []string, writers []replica) {
 	volumes = slices.Clone(names)
+	n := vs.env.nodeWithID(node)
+	addOthers := func(r replica) {
+		for _, d := range vs.allDataOf(r.v, r.slot) {
+			if d.binds && d.on(node) && !slices.Contains(volumes, d.volume) &&
+				(!d.reads || n != nil && !keeps(n) && vs.carried(d.volume, n)) {
+				volumes = append(volumes, d.volume)
+			}
+		}
+	}
 	for i := 0; i < len(volumes); i++ {
 		vol := vs.byName[volumes[i]]
 		if vol == nil {
@@ -135,12 +150,11 @@ func (vs *volumes) moveGroup(node string, names ...string) (volumes []string, wr
 				if !slices.Contains(writers, r) {
 					writers = append(writers, r)
 				}
-				for _, d := range vs.allDataOf(r.v, r.slot) {
-					if d.binds && d.on(node) && !slices.Contains(volumes, d.volume) {
-						volumes = append(volumes, d.volume)
-					}
-				}
+				addOthers(r)
 			}
+		}
+		for _, r := range vs.readersAt(vol.name, node) {
+			addOthers(r)
 		}
 	}
 	slices.Sort(volumes)
@@ -283,7 +297,8 @@ func (vs *volumes) expects(node string, step MoveStep) bool {
 	}
 	switch step.Result {
 	case StepPrecopied:
-		return node == m.To && m.Phase == spec.MoveCopying
+		// The target repeats this step until the budget lets the move stop its replicas.
+		return node == m.To && m.Phase == spec.MoveCopying && vs.env.moveJudge(0).moveWait(m).Text == ""
 	case StepCopied:
 		return node == m.To && m.Phase == spec.MoveFinishing
 	case StepFailed:

@@ -28,7 +28,7 @@ func (p *planner) moveVolumes() bool {
 			p.op(ScheduleOp{Kind: OpMove, Version: m.Version, Move: &spec.VolumeMove{ID: m.ID, Phase: phase, Message: message}})
 			return true
 		}
-		busy[m.From] = busy[m.From] || m.Active() && m.Phase != spec.MoveStarting
+		busy[m.From] = busy[m.From] || m.Active() && m.Phase != spec.MoveStarting && !p.moveWait(m).Stalled
 	}
 	for _, n := range p.nodes {
 		if keeps(n) || n.Status != spec.NodeReady || busy[n.ID] {
@@ -49,6 +49,12 @@ func (p *planner) moveVolumes() bool {
 // first. A replica that waits for its restart is one of them.
 func (vs *volumes) anchoredOn(n *node) (out []*task) {
 	for _, vol := range vs.byNode[n.ID] {
+		for _, r := range vs.readersAt(vol.name, n.ID) {
+			tasks := r.v.slot(r.slot)
+			if vs.anchored(r.v, r.slot, n) {
+				out = append(out, tasks[slices.IndexFunc(tasks, func(t *task) bool { return t.Live() && t.Node == n.ID })])
+			}
+		}
 		for _, service := range vs.writers(vol, n.ID) {
 			for _, r := range vs.replicasAt(vs.env.serviceNamed(service), vol, n.ID) {
 				tasks := r.v.slot(r.slot)
@@ -103,6 +109,7 @@ func (p *planner) drainMove(t *task, from *node) (m *spec.VolumeMove, stuck stri
 	}
 	plans, failed := p.plansOf(m, writers), p.s.volumes.failedDrains(m.Volumes[0], from)
 	sv := p.known(v)
+	p.countMoving(sv)
 	var reasons []string
 	for _, again := range []bool{false, true} {
 		reasons = nil
@@ -132,6 +139,28 @@ func (p *planner) drainMove(t *task, from *node) (m *spec.VolumeMove, stuck stri
 	return nil, stuck
 }
 
+// countMoving counts the replicas that are being moved at their targets, so that the next one goes elsewhere.
+func (p *planner) countMoving(sv *servicePlan) {
+	p.prepare(sv)
+	for _, m := range p.s.volumes.moves {
+		to, ok := p.idx[m.To]
+		if !ok || !m.Active() {
+			continue
+		}
+		node := m.From
+		if m.Phase == spec.MoveStarting {
+			node = m.To
+		}
+		_, writers := p.s.volumes.moveGroup(node, m.Volumes...)
+		for _, r := range writers {
+			there := func(t *task) bool { return t.Live() && t.Node == m.To }
+			if r.v == sv.v && r.active() && !slices.ContainsFunc(r.v.slot(r.slot), there) {
+				sv.counts[to]++
+			}
+		}
+	}
+}
+
 // maxReasons is of how many nodes a message says why they don't fit.
 const maxReasons = 3
 
@@ -155,6 +184,8 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 			return fmt.Sprintf("%s has no volume %s", p.s.nodeName(m.From), name)
 		case from == nil || from.Status != spec.NodeReady:
 			return fmt.Sprintf("volume %s is on %s, which %s", name, p.s.volumes.copyNode(c), unavailable(from))
+		case c.Lost:
+			return fmt.Sprintf("%s no longer has volume %s", from.Name, name)
 		case c.Mounted:
 			return fmt.Sprintf("volume %s has options, so its files are on another file system", name)
 		}
@@ -176,7 +207,11 @@ func (p *planner) plansOf(m *spec.VolumeMove, writers []replica) (out []*service
 	all := slices.DeleteFunc(slices.Clone(writers), func(r replica) bool { return !r.active() })
 	for _, t := range p.s.volumes.holders(m.From, m.Volumes...) {
 		r := replica{p.s.services[t.Service], t.Slot}
-		if t.Live() && r.v != nil && r.v.Spec.Replicas == 1 && !m.Drain && !slices.Contains(all, r) {
+		if !t.Live() || r.v == nil || slices.Contains(all, r) {
+			continue
+		}
+		bound := p.s.volumes.followsData() && readsVolume(t) && p.s.volumes.anchored(r.v, r.slot, p.s.nodes[m.From])
+		if bound || r.v.Spec.Replicas == 1 && !m.Drain {
 			all = append(all, r)
 		}
 	}

@@ -21,13 +21,24 @@ type VolumeCopy struct {
 	Empty, Mounted bool
 	Writers        []string // names of the services whose replicas return to it
 	Stack          string   // that its labels name
+	Lost           bool     // its node no longer has its data
+	Home           bool     // replicas return to it, also those of a service that is created again
+	Away           string   // why its node can't be reached, like "is down"; empty: it can
 }
 
-func (vs *volumes) allCopies() (out []VolumeCopy) {
-	for _, vol := range vs.byName {
+func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		vol := vs.byName[name]
+		if vol == nil {
+			continue
+		}
 		for _, c := range vol.copies {
-			out = append(out,
-				VolumeCopy{vol.name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, vs.writers(vol, c.Node), c.Stack})
+			away := ""
+			if n := vs.env.nodeWithID(c.Node); n == nil || n.Status == spec.NodeDown {
+				away = unavailable(n)
+			}
+			out = append(out, VolumeCopy{name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, vs.writers(vol, c.Node), c.Stack,
+				c.Lost, vol.isHome(c.Node), away})
 		}
 	}
 	slices.SortFunc(out, func(a, b VolumeCopy) int {
@@ -70,15 +81,25 @@ func (s *State) VolumeWarnings() (out []VolumeWarning) {
 			out = append(out, p.serviceWarnings(v)...)
 		}
 	}
-	return append(out, s.volumes.warnings()...)
+	told := map[string]bool{}
+	for _, w := range out {
+		told[w.Volume] = told[w.Volume] || w.Kind == spec.VolumeWaits
+	}
+	return append(out, s.volumes.warnings(told)...)
 }
 
-// warnings returns the warnings about copies.
-func (vs *volumes) warnings() (out []VolumeWarning) {
+// warnings returns the warnings about copies. told has the volumes that a replica waits for.
+func (vs *volumes) warnings(told map[string]bool) (out []VolumeWarning) {
 	for _, name := range slices.Sorted(maps.Keys(vs.byName)) {
+		out = append(out, vs.lostWarnings(vs.byName[name], told)...)
 		out = append(out, vs.copyWarnings(vs.byName[name])...)
 	}
 	for _, m := range vs.moves {
+		if w := vs.env.moveJudge(0).moveWait(m); w.Stalled {
+			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", m.From,
+				fmt.Sprintf("the move of %s to %s %s", volumesText(m.Volumes), vs.env.nodeName(m.To), w.Text),
+				"bring that replica back, or allow more with 'shoal svc update --update-parallelism'", 0})
+		}
 		if n := vs.env.nodeWithID(m.Leftover); n != nil && n.Status != spec.NodeReady {
 			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", n.ID,
 				fmt.Sprintf("%s is down, and still has a copy of %s that a move has left there", n.Name, volumesText(m.Volumes)),
@@ -96,6 +117,9 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 			out = append(out, w)
 		}
 	}
+	if w := p.majorityWarning(v); w.Kind != "" {
+		out = append(out, w)
+	}
 	if !v.failsOver {
 		return out
 	}
@@ -110,12 +134,15 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 	return out
 }
 
-// replicaWarning returns why a task waits for its data, or can't leave its node because of it. Its Kind is empty
-// if neither is the case.
+// replicaWarning returns why a task waits for its data, can't leave its node because of it, or reads another copy.
+// Its Kind is empty if none of these is the case.
 func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 	n := p.s.nodes[t.Node]
 	if !t.Live() || n == nil && t.why().Code != cause.WaitsForData {
 		return VolumeWarning{}
+	}
+	if w := p.s.volumes.readerWarning(v, t); w.Kind != "" {
+		return w
 	}
 	if n != nil && (len(t.volumes.Names) == 0 || keeps(n) && allow(p.s.rulesOf(v), n.Node)) {
 		return VolumeWarning{}
@@ -159,12 +186,16 @@ func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
 		return nil
 	}
 	for _, c := range vol.ranked() {
-		if c.Empty && !c.Mounted || vs.moveAt(vol.name, c.Node) != nil {
+		if c.Empty && !c.Mounted || c.Lost || vs.moveAt(vol.name, c.Node) != nil {
 			continue
 		}
 		name := vs.copyNode(c)
 		remove := fmt.Sprintf("'shoal volume rm --node %s %s'", name, vol.name)
-		if now := vs.leftFor(vol, c); now != nil {
+		if now := vs.leftFor(vol, c); now != nil && c.Extra != 0 {
+			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, c.LeftBy, c.Node,
+				fmt.Sprintf("service %s uses the copy on %s, and %s", c.LeftBy, vs.copyNode(now), leftText(vol.name, name)),
+				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove), 0})
+		} else if now != nil {
 			out = append(out, VolumeWarning{spec.VolumeDiverged, vol.name, c.LeftBy, c.Node,
 				fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
 					c.LeftBy, vol.name, vs.copyNode(now), name),
@@ -226,73 +257,23 @@ func (vs *volumes) notes(v *service, t *task) (notes []string) {
 		vol := vs.byName[u.Name]
 		if m := vs.activeMove(u.Name); m != nil && m.From == t.Node {
 			notes = append(notes, fmt.Sprintf("volume %s is being moved to %s", u.Name, vs.env.nodeName(m.To)))
+			if w := vs.env.moveJudge(0).moveWait(m); w.Text != "" {
+				notes = append(notes, "the move "+w.Text)
+			}
 		}
 		if vol == nil || !u.Own {
 			continue
 		}
 		for _, c := range vol.ranked() {
 			told := l != nil && l.Volume == u.Name && l.Node == c.Node
-			if c.LeftBy == v.Spec.Name && c.hasData() && !told && vs.leftFor(vol, c) != nil {
+			switch {
+			case c.LeftBy != v.Spec.Name || !c.hasData() || c.Lost || told || vs.leftFor(vol, c) == nil:
+			case c.Extra != 0:
+				notes = append(notes, leftText(u.Name, vs.copyNode(c)))
+			default:
 				notes = append(notes, fmt.Sprintf("runs without the newer data of volume %s that is on %s", u.Name, vs.copyNode(c)))
 			}
 		}
 	}
 	return notes
-}
-
-// Drained is what a drain does to a replica that writes to a volume of the node.
-type Drained struct {
-	Task    string // ID
-	Service string // name
-	Volume  string
-	Outcome string // spec.DrainMoves, …
-	Message string
-}
-
-// DrainOf returns what the drain of a node does, or would do, to its replicas with volumes, oldest first.
-func (s *State) DrainOf(ref string) ([]Drained, error) {
-	n, err := s.node(ref)
-	if err != nil {
-		return nil, err
-	}
-	var out []Drained
-	p := newPlanner(s, 0)
-	for _, t := range byAge(slices.AppendSeq(s.volumes.anchoredOn(n), maps.Values(n.tasks))) {
-		v := s.services[t.Service]
-		if v == nil || v.Spec.Global() || !t.Live() {
-			continue
-		}
-		uses := v.VolumeUses(t.Slot)
-		i := slices.IndexFunc(uses, func(u spec.VolumeUse) bool {
-			c := s.volumes.copyOn(u.Name, n.ID)
-			return u.Writes && (c == nil || !c.Mounted)
-		})
-		if i < 0 {
-			continue
-		}
-		d := Drained{Task: t.ID, Service: v.Spec.Name, Volume: cmp.Or(s.volumes.anchor(v, t.Slot, n), uses[i].Name)}
-		d.Outcome, d.Message = p.drainOutcome(v, t, n, d.Volume)
-		d.Message = fmt.Sprintf("replica %s.%d %s", v.Spec.Name, t.Slot, d.Message)
-		out = append(out, d)
-	}
-	return out, nil
-}
-
-func (p *planner) drainOutcome(v *service, t *task, n *node, volume string) (outcome, message string) {
-	switch {
-	case p.s.pinnedTo(v, n):
-		return spec.DrainStops, fmt.Sprintf("can run only on %s: it stops until the node is active again", n.Name)
-	case !p.s.volumes.anchored(v, t.Slot, n):
-		return spec.DrainLeaves, fmt.Sprintf("starts on another node, without the data that volume %s has on %s", volume, n.Name)
-	case n.Status != spec.NodeReady:
-		return spec.DrainStops, fmt.Sprintf("waits for volume %s, which can move only when %s is back", volume, n.Name)
-	}
-	m, stuck := p.s.volumes.activeMove(volume), ""
-	if m == nil || m.From != n.ID {
-		m, stuck = p.drainMove(t, n)
-	}
-	if stuck != "" {
-		return spec.DrainStays, stuckText(n, volume, stuck)
-	}
-	return spec.DrainMoves, fmt.Sprintf("moves to %s with %s", p.s.nodeName(m.To), volumesText(m.Volumes))
 }

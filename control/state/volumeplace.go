@@ -16,8 +16,14 @@ type data struct {
 	volume string
 	copies []*volumeCopy // any of which will do; none: the volume doesn't exist yet
 	mine   bool          // the replica wrote it, or no other service does
-	// binds is set if the data is the replica's alone, and is only on these nodes.
+	reads  bool          // the replica only reads what another one writes there
+	// binds is set if the data is only on these nodes, and the replica is its only writer or one of its readers.
 	binds bool
+}
+
+// foundOn reports whether a node still has the data.
+func (d data) foundOn(node string) bool {
+	return slices.ContainsFunc(d.copies, func(c *volumeCopy) bool { return c.Node == node && !c.Lost })
 }
 
 func (d data) on(node string) bool {
@@ -35,6 +41,12 @@ func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
 		d.copies, d.mine, d.binds = []*volumeCopy{c}, true, u.Own && !c.Mounted
 		return d
 	}
+	if !u.Writes && vs.followsData() {
+		if c := vs.written(vol); c != nil {
+			d.copies, d.reads, d.binds = []*volumeCopy{c}, true, vs.env.hostsAll(v, c.Node)
+			return d
+		}
+	}
 	if !u.Own {
 		return d
 	}
@@ -43,7 +55,9 @@ func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
 		d.mine = d.mine && vs.env.serviceNamed(service) == nil
 	}
 	d.binds = d.mine && len(d.copies) > 0 && d.copies[0].hasData() &&
-		!slices.ContainsFunc(vs.holders(d.copies[0].Node, u.Name), func(t *task) bool { return vs.ofOtherService(v, t) })
+		!slices.ContainsFunc(vs.holders(d.copies[0].Node, u.Name), func(t *task) bool {
+			return vs.ofOtherService(v, t) && (!vs.followsData() || vs.writes(t, u.Name))
+		})
 	return d
 }
 
@@ -62,8 +76,13 @@ func (vs *volumes) allDataOf(v *service, slot int) (out []data) {
 			out = append(out, d)
 		}
 	}
-	weight := func(d data) int { return slices.Index([]bool{d.binds, d.mine, true}, true) }
+	weight := func(d data) int { return slices.Index([]bool{d.binds && !d.reads, d.binds, d.mine, true}, true) }
 	slices.SortStableFunc(out, func(a, b data) int { return weight(a) - weight(b) })
+	for i := range out { // a reader runs without the data on other nodes than its first volume's, with a warning
+		if d := &out[i]; d.reads && d.binds && !out[0].on(d.copies[0].Node) {
+			d.binds = false
+		}
+	}
 	return out
 }
 
@@ -82,7 +101,8 @@ func (v *service) hasSlotVolumes() bool {
 // anchor returns the volume that keeps a replica on a node that is drained until the volume has moved, or "".
 func (vs *volumes) anchor(v *service, slot int, n *node) string {
 	for _, d := range vs.allDataOf(v, slot) {
-		if d.binds && d.on(n.ID) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !vs.env.pinnedTo(v, n) {
+		if d.binds && d.foundOn(n.ID) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !vs.env.pinnedTo(v, n) &&
+			(!d.reads || vs.carried(d.volume, n)) {
 			return d.volume
 		}
 	}
@@ -116,7 +136,7 @@ func (vs *volumes) accepts(v *service, slot int, n *node) bool {
 	if !vs.opensFor(v, slot, n) {
 		return false
 	}
-	return !v.waitsForData() || !slices.ContainsFunc(vs.allDataOf(v, slot), func(d data) bool { return d.binds && !d.on(n.ID) })
+	return !v.waitsForData() || !slices.ContainsFunc(vs.allDataOf(v, slot), func(d data) bool { return d.binds && !d.foundOn(n.ID) })
 }
 
 // pickFor is pick for the next task of a slot.
@@ -139,7 +159,7 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	}
 	bound := slices.DeleteFunc(slices.Clone(all), func(d data) bool { return !d.binds })
 	if len(bound) > 0 && v.waitsForData() {
-		i, _ := among(func(n *node) bool { return !slices.ContainsFunc(bound, func(d data) bool { return !d.on(n.ID) }) })
+		i, _ := among(func(n *node) bool { return !slices.ContainsFunc(bound, func(d data) bool { return !d.foundOn(n.ID) }) })
 		if i < 0 {
 			why, hint := p.dataOutOfReach(sv, bound)
 			return -1, cause.New(cause.WaitsForData, cause.Detail, why, cause.Choices, hint)
@@ -187,18 +207,29 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 	for _, d := range all {
 		var nodes []string
 		for _, c := range d.copies {
-			nodes = append(nodes, c.Node)
+			if !c.Lost {
+				nodes = append(nodes, c.Node)
+			}
 		}
 		add(d.mine && d.copies[0].hasData(), nodes...)
 	}
 	uses := v.VolumeUses(slot)
 	for _, u := range uses {
+		vol := p.s.volumes.byName[u.Name]
+		if vol != nil && !u.Own && u.Writes && p.s.volumes.followsData() {
+			// One of several replicas takes the data that is there, so that scaling down can keep it.
+			if first := vol.newest(); len(first) == 1 && first[0].hasData() && sv.counts[p.idx[first[0].Node]] == 0 {
+				add(false, first[0].Node)
+			}
+		}
 		if !u.Own {
 			continue
 		}
-		if vol := p.s.volumes.byName[u.Name]; vol != nil {
+		for _, lost := range []bool{false, true} {
 			for _, c := range vol.ranked() {
-				add(false, c.Node)
+				if c.Lost == lost {
+					add(false, c.Node)
+				}
 			}
 		}
 		if i, ok := p.claims[u.Name]; ok {
@@ -243,6 +274,12 @@ func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (cause, hint str
 	d, service := bound[0], sv.v.Spec.Name
 	c := d.copies[0]
 	name, n := p.s.volumes.copyNode(c), p.s.nodes[c.Node]
+	empty := fmt.Sprintf(", or start without the data: 'shoal svc update --on-missing-volume empty %s'", service)
+	for _, o := range bound {
+		if cause, hint = p.s.volumes.lostText(o.volume, o.copies[0]); cause != "" {
+			return cause, hint + empty
+		}
+	}
 	for _, o := range bound[1:] {
 		if !o.on(c.Node) {
 			return fmt.Sprintf("volume %s is on %s, but volume %s is on %s", d.volume, name, o.volume, p.s.volumes.copyNode(o.copies[0])),
@@ -266,7 +303,7 @@ func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (cause, hint str
 	if n != nil && n.Status == spec.NodeReady {
 		hint += fmt.Sprintf(", or move the data with 'shoal volume move %s NODE'", d.volume)
 	}
-	return cause, hint + fmt.Sprintf(", or start without the data: 'shoal svc update --on-missing-volume empty %s'", service)
+	return cause, hint + empty
 }
 
 // refusal says why a node doesn't take a task of the service, as the end of "node2, which …".

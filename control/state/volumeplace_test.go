@@ -297,21 +297,6 @@ func TestScalingKeepsTheData(t *testing.T) {
 	if live := d.live(id); len(live) != 2 || live[1].Slot != 2 {
 		t.Fatalf("another slot than the last was removed:\n%s", d.dump())
 	}
-
-	// The replica that is left has slot 3, and gets slot 1 after a stop.
-	d = newDisks(t, 3)
-	id = d.database("web", 3)
-	d.crowd(d.nodes[d.live(id)[0].Node])
-	d.crowd(d.nodes[d.live(id)[1].Node])
-	d.scale(id, 1)
-	d.rest()
-	task, home := d.only(id)
-	replacements["scale to 0"](d, id)
-	d.rest()
-	if now, n := d.only(id); n != home || now.Slot == task.Slot {
-		t.Fatalf("slot %d was on %s:\n%s", task.Slot, home.id, d.dump())
-	}
-	d.wantWarnings()
 }
 
 func TestRebalanceWithVolumes(t *testing.T) {

@@ -31,6 +31,10 @@ type FoundVolume struct {
 	Mounted bool   `json:"mounted,omitempty" level:"8"`
 	Created int64  `json:"created,omitempty" level:"8"` // Unix milliseconds
 	Stack   string `json:"stack,omitempty" level:"12"`  // that its labels name
+	// Lost is set if the node guards the volume, and no longer has its data. The other fields then say nothing.
+	Lost bool `json:"lost,omitempty" level:"14"`
+	// Imported is set if a user has imported it since the node's last list.
+	Imported bool `json:"imported,omitempty" level:"14"`
 }
 
 func (vs *volumes) indexOf(node string) uint64 {
@@ -75,6 +79,12 @@ func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[str
 		return false
 	}
 	c := vs.copyOn(f.Name, node)
+	if f.Lost {
+		return c != nil && c.Version <= index && c.hasData() && !c.Lost
+	}
+	if f.Imported && len(vs.missed(f.Name, node)) > 0 {
+		return true
+	}
 	if c == nil {
 		// A move may have removed it since the list was made.
 		return !slices.ContainsFunc(vs.moves, func(m *spec.VolumeMove) bool {
@@ -82,7 +92,7 @@ func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[str
 		})
 	}
 	return c.Version <= index &&
-		(c.Mounted != f.Mounted || c.Created != f.Created || c.Stack != f.Stack || c.Empty != f.Empty && !held[f.Name])
+		(c.Lost || c.Mounted != f.Mounted || c.Created != f.Created || c.Stack != f.Stack || c.Empty != f.Empty && !held[f.Name])
 }
 
 // isGone reports whether the ledger has to forget a copy that its node doesn't list.
@@ -103,6 +113,7 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 	for _, name := range c.Gone {
 		if vs.isGone(n.ID, c.Index, name, held) {
 			vs.drop(vs.byName[name], n.ID)
+			vs.replanReaders(name)
 		}
 	}
 	for _, f := range c.Found {
@@ -110,21 +121,41 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 		if !vs.isNews(n.ID, c.Index, f, held) || !known && len(vs.byNode[n.ID]) >= MaxNodeVolumes {
 			continue
 		}
-		vol, here := vs.ensure(f.Name, n.ID, vs.env.Index())
-		if here.Created != 0 && here.Created != f.Created && here.hasData() {
-			vs.noteRecreated(vol, n)
+		if f.Lost {
+			vs.noteLost(f.Name, n)
+		} else {
+			vs.noteFound(f, n, known, held[f.Name])
 		}
-		if here.Mounted, here.Created, here.Stack = f.Mounted, f.Created, f.Stack; !held[f.Name] {
-			here.Empty = f.Empty
-		}
-		if !known && here.hasData() {
-			vs.inherit(vol, n)
-		}
+		vs.replanReaders(f.Name)
 	}
 	for _, step := range c.Steps {
 		vs.takeStep(n.ID, step, c.Now)
 	}
 	return Result{}
+}
+
+func (vs *volumes) noteFound(f FoundVolume, n *node, known, held bool) {
+	vol, here := vs.ensure(f.Name, n.ID, vs.env.Index())
+	if here.Created != 0 && here.Created != f.Created && here.hasData() || here.Lost && f.Empty {
+		vs.noteRecreated(vol, n)
+	}
+	filled := !known || vs.followsData() && here.Empty // an import is listed as empty first
+	if here.Mounted, here.Created, here.Stack, here.Lost = f.Mounted, f.Created, f.Stack, false; !held {
+		here.Empty = f.Empty
+	}
+	if filled && here.hasData() {
+		vs.inherit(vol, n)
+	}
+	if f.Imported {
+		vs.replaceMissed(vol, here)
+	}
+}
+
+// replanReaders has the leader look at the readers of a volume that may be on the wrong one of its copies.
+func (vs *volumes) replanReaders(name string) {
+	if vol := vs.byName[name]; vol != nil && len(vol.copies) > 1 && len(vol.homes) > 0 && vs.followsData() {
+		vs.env.replanAll()
+	}
 }
 
 // noteRecreated records that a node has lost a volume, and that replicas run on the one that it has created instead.

@@ -29,6 +29,7 @@ type volumesEnv interface {
 	serviceNamed(name string) *service
 
 	pinnedTo(v *service, n *node) bool
+	hostsAll(v *service, node string) bool
 	moveJudge(now int64) moveJudge
 	resumeUpdate(v *service, from string, now int64)
 	replanAll()
@@ -37,6 +38,7 @@ type volumesEnv interface {
 // moveJudge answers the questions about a move that depend on where tasks fit.
 type moveJudge interface {
 	moveObstacle(m *spec.VolumeMove) string
+	moveWait(m *spec.VolumeMove) Wait
 	nextPhase(m *spec.VolumeMove) (phase, message string)
 }
 
@@ -59,6 +61,15 @@ func (s *State) pinnedTo(v *service, n *node) bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.order, func(o *node) bool { return o != n && allow(rules, o.Node) })
+}
+
+// hostsAll reports whether a service's settings let all of its replicas run on one node.
+func (s *State) hostsAll(v *service, node string) bool {
+	if n := v.Spec.Replicas; n > 1 && (v.Spec.MaxPerNode > 0 && v.Spec.MaxPerNode < n || len(HostPorts(v.Service)) > 0) {
+		return false
+	}
+	n := s.nodes[node]
+	return n == nil || !slices.ContainsFunc(s.rulesOf(v), func(r rule) bool { return !r.lapses && !r.fits(n.Node) })
 }
 
 // resumeUpdate continues an update that was paused because its new constraints exclude the source of a move.
@@ -107,7 +118,9 @@ func (s *State) ExpectsStep(node string, step MoveStep) bool {
 }
 
 // VolumeCopies returns the copies of all volumes, by name, then by the node's name.
-func (s *State) VolumeCopies() []VolumeCopy { return s.volumes.allCopies() }
+func (s *State) VolumeCopies() []VolumeCopy {
+	return s.volumes.copiesOf(slices.Collect(maps.Keys(s.volumes.byName)))
+}
 
 // VolumeStacks yields the name of each copy of a volume that is labeled with a stack, and that stack.
 func (s *State) VolumeStacks() iter.Seq2[string, string] { return s.volumes.stacks() }

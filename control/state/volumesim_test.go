@@ -19,6 +19,9 @@ type disks struct {
 	idle   bool                        // nodes take no step of a move
 	acked  map[string][]int            // by volume
 	events []Event
+
+	guards   map[string][]Guard // by node ID, as the managers have told it
+	imported map[string]string  // by node ID: a volume that its next list names as imported
 }
 
 func newDisks(t tb, nodes int) *disks {
@@ -36,13 +39,36 @@ func oldDisksOf(c *cluster, nodes int) *disks {
 	c.containersOn()
 	c.must(Command{RaiseLevel: &RaiseLevel{Level: levelVolumes - 1}})
 	d := &disks{cluster: c, rows: map[string]map[string][]int{}, full: map[string]bool{}, acked: map[string][]int{}}
-	for id := range c.nodes {
-		d.rows[id] = map[string][]int{}
+	d.guards, d.imported = map[string][]Guard{}, map[string]string{}
+	for _, n := range c.nodes {
+		d.equip(n)
 	}
 	return d
 }
 
-func (d *disks) raise() { d.must(Command{RaiseLevel: &RaiseLevel{Level: levelVolumes}}) }
+// equip gives a node an empty disk. Its tasks fail on a volume that it has lost.
+func (d *disks) equip(n *simNode) {
+	d.rows[n.id] = map[string][]int{}
+	n.fate = func(t spec.Task) spec.TaskState {
+		if slices.ContainsFunc(d.s.tasks[t.ID].volumes.Names, func(name string) bool { return d.lost(n, name) }) {
+			return spec.TaskRejected
+		}
+		return spec.TaskRunning
+	}
+}
+
+func (d *disks) lost(n *simNode, name string) bool {
+	_, has := d.rows[n.id][name]
+	return !has && slices.ContainsFunc(d.guards[n.id], func(g Guard) bool { return g.Name == name })
+}
+
+// remove is 'volume rm'.
+func (d *disks) remove(n *simNode, name string) {
+	delete(d.rows[n.id], name)
+	d.guards[n.id] = slices.DeleteFunc(d.guards[n.id], func(g Guard) bool { return g.Name == name })
+}
+
+func (d *disks) raise() { d.must(Command{RaiseLevel: &RaiseLevel{Level: d.level}}) }
 
 func (d *disks) named(name string) *simNode { return d.nodes[d.s.nodeNames[name][0]] }
 
@@ -126,7 +152,9 @@ func (d *disks) write(n *simNode) {
 			continue
 		}
 		for _, u := range d.s.volumes.usesOf(t) {
-			if rows := d.rows[n.id][u.Name]; u.Writes {
+			if rows, has := d.rows[n.id][u.Name]; !u.Writes && !has {
+				d.rows[n.id][u.Name] = nil
+			} else if u.Writes {
 				row := len(d.acked[u.Name]) + 1
 				d.rows[n.id][u.Name], d.acked[u.Name] = append(slices.Clone(rows), row), append(d.acked[u.Name], row)
 			}
@@ -151,7 +179,17 @@ func (d *disks) sync(n *simNode) bool {
 	}
 	var list []FoundVolume
 	for _, name := range slices.Sorted(maps.Keys(d.rows[n.id])) {
-		list = append(list, FoundVolume{Name: name, Empty: len(d.rows[n.id][name]) == 0})
+		list = append(list, FoundVolume{Name: name, Empty: len(d.rows[n.id][name]) == 0, Imported: d.imported[n.id] == name})
+	}
+	delete(d.imported, n.id)
+	d.guards[n.id] = slices.DeleteFunc(d.s.Data().Guards(n.id), func(g Guard) bool {
+		_, has := d.rows[n.id][g.Name]
+		return !has && !d.lost(n, g.Name)
+	})
+	for _, g := range d.guards[n.id] {
+		if d.lost(n, g.Name) {
+			list = append(list, FoundVolume{Name: g.Name, Lost: true})
+		}
 	}
 	if r.Found, r.Gone = d.s.VolumeNews(n.id, r.Index, list); len(r.Found)+len(r.Gone)+len(r.Steps) == 0 {
 		return false
@@ -166,7 +204,7 @@ func (d *disks) act(n *simNode, m spec.VolumeMove) string {
 	case d.idle:
 	case m.Leftover == n.id:
 		for _, name := range m.Volumes {
-			delete(d.rows[n.id], name)
+			d.remove(n, name)
 		}
 		return StepRemoved
 	case m.To != n.id || d.nodes[m.From] == nil || !d.nodes[m.From].up:

@@ -16,6 +16,8 @@ const levelVolumes = 8
 
 func (vs *volumes) tracked() bool { return vs.env.Level() >= levelVolumes }
 
+func (vs *volumes) followsData() bool { return vs.env.Level() >= LevelData }
+
 // taskVolumes are the named volumes of a task that has a node.
 type taskVolumes struct {
 	Names []string `json:"names,omitempty" level:"8"`
@@ -58,6 +60,11 @@ func (vs *volumes) usesOf(t *task) []spec.VolumeUse {
 	then := v.Service
 	then.Spec.Task = t.Spec
 	return then.VolumeUses(t.Slot)
+}
+
+// writes reports whether a task's own template writes to a volume.
+func (vs *volumes) writes(t *task, name string) bool {
+	return slices.ContainsFunc(vs.usesOf(t), func(u spec.VolumeUse) bool { return u.Name == name && u.Writes })
 }
 
 // claim notes that a task's node will create those of its volumes that it lacks.
@@ -106,11 +113,18 @@ func (vs *volumes) open(t *task) {
 		vol, c := vs.ensure(u.Name, t.Node, vs.env.Index())
 		switch {
 		case v == nil || v.Spec.Global():
+		case vs.surplus(v, t, u.Own, vol):
+			c.Empty = false
+			vs.leaveCopy(v, vol, c)
 		case vs.replaced(v, t) && vol.home(v.Spec.Name, t.Slot, u.Own) != "":
 			c.LeftBy = v.Spec.Name // it ran while its node was cut off
 		default:
 			vs.noteLack(v, t, u, vol, c)
 			vs.settleOn(v, t.Slot, u, vol, c)
+			if c.Lost && !vs.guarded(vol, t.Node) {
+				c.Lost, c.Created = false, 0
+				vs.noteRecreated(vol, vs.env.nodeWithID(t.Node))
+			}
 		}
 		c.Empty = false
 	}
@@ -136,6 +150,9 @@ func (vs *volumes) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, 
 		what = "a new copy"
 	}
 	message := fmt.Sprintf("started on %s of volume %s: the newer data is on %s", what, u.Name, vs.copyNode(had))
+	if had.Lost {
+		message = fmt.Sprintf("started on %s of volume %s: %s has lost the one with its data", what, u.Name, vs.copyNode(had))
+	}
 	if data.mine {
 		had.LeftBy = v.Spec.Name
 		vol.rehome(had.Node, "", func(service string) bool { return vs.env.serviceNamed(service) == nil })
@@ -153,6 +170,17 @@ func (vs *volumes) setLack(v *service, t *task, l lack) {
 
 // settleOn makes a copy the home of a slot.
 func (vs *volumes) settleOn(v *service, slot int, u spec.VolumeUse, vol *volume, c *volumeCopy) {
+	var had map[int]string
+	if vs.followsData() {
+		vs.noteExtra(v, u.Own, vol, c)
+		if u.Own && len(vol.copies) > 1 {
+			had = vol.homes[v.Spec.Name]
+			vs.env.replanAll() // for its readers
+		}
+	}
+	for _, node := range had {
+		vs.touch(node)
+	}
 	if u.Own {
 		delete(vol.homes, v.Spec.Name)
 	}
@@ -161,23 +189,11 @@ func (vs *volumes) settleOn(v *service, slot int, u spec.VolumeUse, vol *volume,
 	if c.Used = vs.env.Index(); c.LeftBy == v.Spec.Name || vs.env.serviceNamed(c.LeftBy) == nil {
 		c.LeftBy = ""
 	}
-	vs.dropOrphansOf(vol)
+	vs.leaveCopies(v, vol, had)
 }
 
 // copyNode returns the name of a copy's node.
 func (vs *volumes) copyNode(c *volumeCopy) string { return cmp.Or(c.Removed, vs.env.nodeName(c.Node)) }
-
-// dropHomes forgets where a slot that was scaled away had the volumes that the other replicas go on to use.
-func (vs *volumes) dropHomes(v *service, slot int) {
-	if v.Spec.Replicas == 0 {
-		return
-	}
-	for _, u := range v.VolumeUses(slot) {
-		if vol := vs.byName[u.Name]; vol != nil && len(vol.homes[v.Spec.Name]) > 1 {
-			delete(vol.homes[v.Spec.Name], slot)
-		}
-	}
-}
 
 // writers returns the names of the existing services that have a home on a node's copy, sorted.
 func (vs *volumes) writers(vol *volume, node string) (out []string) {

@@ -1,0 +1,142 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// A node can lose a volume: its disk isn't mounted, or its directory was deleted. The managers tell each node which
+// volumes to guard. The node never creates these anew, also while no manager answers, and reports them as lost. Their
+// replicas wait until the data is back, or until a user removes or imports the volume.
+
+// Guard is a volume with a replica's own data.
+type Guard struct {
+	Name string
+	Idle bool // no task has it
+}
+
+func (vs *volumes) guards(node string) (out []Guard) {
+	if !vs.followsData() {
+		return nil
+	}
+	held := vs.heldOn(node)
+	for _, name := range slices.Sorted(maps.Keys(vs.byNode[node])) {
+		if vol := vs.byName[name]; vol.copies[node].hasData() && vs.guarded(vol, node) {
+			out = append(out, Guard{name, !held[name]})
+		}
+	}
+	return out
+}
+
+// guarded reports whether a replica would wait for a node's copy. The copy of a removed service counts, because the
+// service may be created again, until a task that doesn't wait gets it.
+func (vs *volumes) guarded(vol *volume, node string) bool {
+	written, earlier := false, false
+	for service, slots := range vol.homes {
+		v := vs.env.serviceNamed(service)
+		for slot, home := range slots {
+			if home != node {
+				continue
+			}
+			u := v.use(slot, vol.name)
+			if u.Writes && u.Own && v.waitsForData() {
+				return true
+			}
+			written, earlier = written || u.Writes, true
+		}
+	}
+	return earlier && !written && !slices.ContainsFunc(vs.holders(node, vol.name), func(t *task) bool {
+		v := vs.env.serviceOf(t)
+		return t.Live() && (v == nil || !v.waitsForData() ||
+			!slices.ContainsFunc(vs.allDataOf(v, t.Slot), func(d data) bool { return d.volume == vol.name && d.binds }))
+	})
+}
+
+// serviceChanged has nodes ask again what to guard, and readers look for their data, after a change of a writer.
+func (vs *volumes) serviceChanged(v *service) {
+	if !vs.followsData() || len(v.Spec.Task.Mounts) == 0 && !slices.ContainsFunc(v.tasks, func(t *task) bool { return len(t.volumes.Names) > 0 }) {
+		return
+	}
+	for _, vol := range vs.byName {
+		for _, node := range vol.homes[v.Spec.Name] {
+			if vs.touch(node); len(vol.copies) > 1 {
+				vs.env.replanAll()
+			}
+		}
+	}
+}
+
+// touch has a node list its volumes again, and ask what to guard.
+func (vs *volumes) touch(node string) {
+	if vs.env.nodeWithID(node) != nil {
+		vs.changed[node] = vs.env.Index()
+	}
+}
+
+func (vs *volumes) noteLost(name string, n *node) {
+	_, c := vs.ensure(name, n.ID, vs.env.Index())
+	c.Lost = true
+	vs.env.event("volume", "lose", name, name, "node", n.Name)
+}
+
+// missed returns the copies of a volume that replicas wait for in vain, on other nodes than one.
+func (vs *volumes) missed(name, but string) (out []*volumeCopy) {
+	vol := vs.byName[name]
+	if vol == nil {
+		return nil
+	}
+	for _, node := range slices.Sorted(maps.Keys(vol.copies)) {
+		if c := vol.copies[node]; node != but && (c.Lost || c.Removed != "") && vol.isHome(node) {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// replaceMissed makes a copy that a user has imported the home of the replicas whose data is lost.
+func (vs *volumes) replaceMissed(vol *volume, c *volumeCopy) {
+	for _, old := range vs.missed(vol.name, c.Node) {
+		vol.rehome(old.Node, c.Node, func(string) bool { return true })
+		c.Used, c.Extra, c.LeftBy = vs.env.Index(), 0, ""
+		vs.drop(vol, old.Node)
+		vs.touch(old.Node)
+	}
+}
+
+// lostText says what has become of a copy that is lost or whose node is gone, and what the user can do. It returns
+// empty texts for other copies.
+func (vs *volumes) lostText(volume string, c *volumeCopy) (cause, hint string) {
+	name := vs.copyNode(c)
+	restore := fmt.Sprintf("restore a backup with 'shoal volume import --node %s %s'", name, volume)
+	if c.Lost && c.Removed == "" {
+		return fmt.Sprintf("%s no longer has volume %s", name, volume),
+			fmt.Sprintf("mount its disk again, or %s, or give the data up with 'shoal volume rm --node %s %s'", restore, name, volume)
+	}
+	old := vs.env.nodeWithID(c.Node)
+	if n, err := vs.env.node(name); err == nil && n != old && n.Status == spec.NodeReady && (old == nil || old.Status == spec.NodeDown) {
+		return fmt.Sprintf("volume %s was on an earlier %s, and the new %[2]s doesn't have it", volume, name),
+			"give it the old disk, or " + restore
+	}
+	return "", ""
+}
+
+// lostWarnings names the copies that replicas would wait for in vain. told has the volumes for which one waits already.
+func (vs *volumes) lostWarnings(vol *volume, told map[string]bool) (out []VolumeWarning) {
+	for _, c := range vs.missed(vol.name, "") {
+		w := VolumeWarning{Kind: spec.VolumeLost, Volume: vol.name, Node: c.Node}
+		if writers := vs.writers(vol, c.Node); len(writers) > 0 {
+			w.Service = writers[0]
+		}
+		if w.Message, w.Hint = vs.lostText(vol.name, c); w.Message == "" {
+			w.Message = fmt.Sprintf("volume %s of service %s is on %s, which was removed from the cluster", vol.name, w.Service, c.Removed)
+			w.Hint = fmt.Sprintf("join it again under that name, or restore a backup with 'shoal volume import %s'", vol.name)
+		}
+		if !told[vol.name] && (c.Lost || vs.guarded(vol, c.Node) && c.hasData()) {
+			out = append(out, w)
+		}
+	}
+	return out
+}
