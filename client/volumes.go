@@ -24,8 +24,8 @@ const (
 	moveRetry = 100 * time.Millisecond
 	// moveTimeout bounds the wait for managers, and for a move after its copy. The managers end a copy that hangs.
 	moveTimeout = 5 * time.Minute
-	// drainIdle bounds the wait for a drain that has volumes left, and doesn't move any.
-	drainIdle = time.Minute
+	// stalledAfter bounds the wait for a replica that has no node or keeps failing. The managers may be about to place it.
+	stalledAfter = 2 * time.Second
 )
 
 // ErrGoesOn marks the error of a wait that has ended before the move or drain, which the managers go on with.
@@ -86,6 +86,9 @@ func MoveLine(m *shoalv1.VolumeMove) string {
 	default:
 		what = fmt.Sprintf("the move to %s failed: %s", m.GetToName(), m.GetMessage())
 	}
+	if m.GetWaitsFor() != "" {
+		what += "; " + m.GetWaitsFor()
+	}
 	return strings.Join(m.GetVolumes(), ", ") + ": " + what
 }
 
@@ -109,15 +112,19 @@ func (c *Client) watchMoves(ctx context.Context, req *shoalv1.WatchRequest, look
 	}
 }
 
-// moveClock finds a move that stays in one of its last phases for too long.
+// moveClock finds a move that waits for a replica, or stays in one of its last phases, for too long.
 type moveClock struct {
 	at    string
 	since time.Time
 }
 
 func (k *moveClock) check(m *shoalv1.VolumeMove) error {
-	if at := m.Id + m.Phase; at != k.at {
+	if at := m.Id + m.Phase + m.GetWaitsFor(); at != k.at {
 		k.at, k.since = at, time.Now()
+	}
+	if waited := time.Since(k.since); m.GetStalled() && waited > stalledAfter || m.GetWaitsFor() != "" && waited > moveTimeout {
+		return goesOn{fmt.Errorf("the move of volume %s %s; it goes on when that replica runs",
+			strings.Join(m.GetVolumes(), ", "), m.GetWaitsFor())}
 	}
 	if (m.Phase == spec.MoveStarting || m.Phase == spec.MoveRemoving) && time.Since(k.since) > moveTimeout {
 		return goesOn{fmt.Errorf("%s: this has not ended after %s: see 'shoal doctor'", MoveLine(m), moveTimeout)}
@@ -155,89 +162,6 @@ func (c *Client) AwaitMove(ctx context.Context, move *shoalv1.VolumeMove, show f
 
 func keptError(m *shoalv1.VolumeMove) error {
 	return goesOn{fmt.Errorf("volume %s is on %s now, but %s: see 'shoal doctor'", strings.Join(m.Volumes, ", "), m.ToName, m.Message)}
-}
-
-// AwaitDrain waits until the drain of a node, by its ID, has moved the volumes of its replicas. before is the answer
-// of Volumes for the node from before the drain. It calls show with each move whenever it has looked, and fails if a
-// replica has to stay.
-func (c *Client) AwaitDrain(ctx context.Context, node string, before *shoalv1.ListVolumesResponse, show func(*shoalv1.VolumeMove)) error {
-	d := &draining{node: node, show: show, ended: map[string]bool{}, left: map[string]bool{}, busy: time.Now()}
-	for _, m := range before.GetMoves() {
-		d.ended[m.Id] = MoveEnded(m)
-	}
-	d.note(before.GetDrained())
-	req := &shoalv1.WatchRequest{
-		Volumes: &shoalv1.ListVolumesRequest{Drain: node}, Nodes: &shoalv1.ListNodesRequest{Refs: []string{node}},
-	}
-	return c.watchMoves(ctx, req, func(now *shoalv1.WatchResponse) (bool, error) {
-		if n := now.Nodes.Nodes[0]; n.Availability != spec.AvailabilityDrain {
-			return true, fmt.Errorf("node %s was set to %s in the meantime", n.Name, n.Availability)
-		}
-		return d.look(now.Volumes)
-	})
-}
-
-// draining follows a drain.
-type draining struct {
-	node  string
-	show  func(*shoalv1.VolumeMove)
-	ended map[string]bool // IDs of moves
-	left  map[string]bool // names of the volumes that are to leave
-	busy  time.Time       // when a move was last seen to run
-	clock moveClock
-	kept  error
-}
-
-// note adds the volumes that are to leave. It returns whether one can, and why others can't.
-func (d *draining) note(replicas []*shoalv1.ListVolumesResponse_Drained) (moves bool, stuck []string) {
-	for _, r := range replicas {
-		switch r.Outcome {
-		case spec.DrainMoves:
-			d.left[r.Volume], moves = true, true
-		case spec.DrainStays:
-			d.left[r.Volume], stuck = true, append(stuck, r.Message)
-		case spec.DrainStops:
-			if d.left[r.Volume] { // the node has gone down meanwhile
-				stuck = append(stuck, r.Message)
-			}
-		default:
-			delete(d.left, r.Volume)
-		}
-	}
-	return moves, stuck
-}
-
-func (d *draining) look(resp *shoalv1.ListVolumesResponse) (done bool, err error) {
-	var running *shoalv1.VolumeMove
-	for _, m := range resp.Moves {
-		if m.From != d.node || d.ended[m.Id] {
-			continue
-		}
-		d.show(m)
-		if d.ended[m.Id] = MoveEnded(m); !d.ended[m.Id] {
-			running = m
-		} else if m.Phase == spec.MoveDone {
-			for _, name := range m.Volumes {
-				delete(d.left, name)
-			}
-			if m.Message != "" {
-				d.kept = keptError(m)
-			}
-		}
-	}
-	moves, stuck := d.note(resp.Drained)
-	switch {
-	case running != nil:
-		d.busy = time.Now()
-		return false, d.clock.check(running)
-	case len(d.left) == 0:
-		return true, d.kept
-	case len(stuck) > 0 && !moves:
-		return true, goesOn{fmt.Errorf("%s; the managers keep trying", strings.Join(stuck, "; "))}
-	case time.Since(d.busy) > drainIdle:
-		return true, goesOn{errors.New("not all volumes have left the node yet: see 'shoal doctor'")}
-	}
-	return false, nil
 }
 
 // LeavesFiles reports whether a replica on a drained node writes to a directory or volume of the node about which

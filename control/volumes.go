@@ -60,6 +60,18 @@ func (s *service) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 	out := &shoalv1.VolumeMove{Id: m.ID, Volumes: m.Volumes, From: m.From, To: m.To, FromName: name(m.From), ToName: name(m.To),
 		Phase: m.Phase, Drain: m.Drain, Leftover: m.Leftover, Message: m.Message, ChangedMs: m.Changed}
 	out.CopiedBytes, out.TotalBytes = s.m.moving.bytes(m.ID)
+	if m.Active() {
+		wait := st.Data().MoveWait(m)
+		out.WaitsFor, out.Stalled = wait.Text, wait.Stalled
+	}
+	return out
+}
+
+func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
+	for _, c := range copies {
+		out = append(out, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName, Empty: c.Empty, Mounted: c.Mounted,
+			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away})
+	}
 	return out
 }
 
@@ -72,10 +84,7 @@ func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (
 	resp := &shoalv1.ListVolumesResponse{}
 	resp.Tracked = st.VolumesIndex("") > 0
 	if req.Copies {
-		for _, c := range st.VolumeCopies() {
-			resp.Copies = append(resp.Copies, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName,
-				Empty: c.Empty, Mounted: c.Mounted, Writers: c.Writers, Stack: c.Stack})
-		}
+		resp.Copies = wireCopies(st.VolumeCopies())
 	}
 	for _, m := range st.Moves() {
 		resp.Moves = append(resp.Moves, s.moveInfo(st, m))
@@ -86,6 +95,10 @@ func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (
 	}
 	if req.Drain == "" {
 		return resp, nil
+	}
+	for _, q := range st.Data().Queued(req.Drain) {
+		resp.Queued = append(resp.Queued, &shoalv1.ListVolumesResponse_Queued{Service: q.Service, Replicas: int32(q.Replicas),
+			WaitsFor: q.Wait.Text, Stalled: q.Wait.Stalled})
 	}
 	drained, err := st.DrainOf(req.Drain)
 	for _, d := range drained {
@@ -130,6 +143,7 @@ func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.
 			if wait = wait && resp.Changed <= r.Index; wait {
 				return nil
 			}
+			answerNeeds(st.Data(), r, resp)
 			for _, m := range st.Moves() {
 				if m.Leftover == r.Node || m.Active() && (m.From == r.Node || m.To == r.Node) {
 					resp.Moves = append(resp.Moves, s.moveInfo(st, m))
@@ -153,9 +167,22 @@ func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.
 	}
 }
 
+// answerNeeds tells a node which volumes to guard, and answers its questions.
+func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.SyncVolumesResponse) {
+	if r.GetNeeds() {
+		resp.Needed = data.Needed(r.GetNode())
+	}
+	if resp.Located = wireCopies(data.Copies(r.GetLocate())); r.GetNeeds() || len(r.GetLocate()) > 0 {
+		return
+	}
+	for _, g := range data.Guards(r.GetNode()) {
+		resp.Guards = append(resp.Guards, &shoalv1.SyncVolumesResponse_Guard{Name: g.Name, Idle: g.Idle})
+	}
+}
+
 // reportVolumes proposes what is new in a node's request.
 func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
-	if len(r.Volumes) > state.MaxNodeVolumes || len(r.Steps) > state.MaxNodeVolumes {
+	if len(r.Volumes) > state.MaxNodeVolumes || max(len(r.Steps), len(r.GetLocate())) > state.MaxNodeVolumes {
 		return invalid(fmt.Errorf("a node may report %d volumes at most", state.MaxNodeVolumes))
 	}
 	cmd := &state.ReportVolumes{Node: r.Node, Index: r.Index, Now: time.Now().UnixMilli()}
@@ -172,6 +199,9 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted(), Created: v.GetCreatedMs()})
 				if st.Level() >= spec.LevelUsers {
 					list[len(list)-1].Stack = clip(v.GetStack(), maxWord)
+				}
+				if st.Level() >= state.LevelData {
+					list[len(list)-1].Lost, list[len(list)-1].Imported = v.GetLost(), v.GetImported()
 				}
 			}
 			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)

@@ -46,6 +46,11 @@ func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	elsewhere, err := checkVolumes(ctx, s.c, req)
+	if err != nil {
+		return err
+	}
+	warnings = append(warnings, elsewhere...)
 	if text := otherPlatform(r); text != "" {
 		warnings = append(warnings, text)
 	}

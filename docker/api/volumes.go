@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -9,10 +10,13 @@ import (
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/volume"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/volumehome"
 )
 
 // anonymousLabel marks a volume whose name nobody has chosen, from version 1.42 of the API on.
@@ -39,11 +43,35 @@ func volumeOf(r *http.Request, v *shoalv1.Volume) volume.Volume {
 }
 
 func (s *Server) volumes(r *http.Request) ([]*shoalv1.Volume, error) {
-	resp, err := s.c.Node.VolumeList(r.Context(), connect.NewRequest(&shoalv1.VolumeListRequest{}))
+	resp, err := listVolumes(r, s.c, false)
+	return resp.GetVolumes(), err
+}
+
+// listVolumes lists the node's volumes. With needs it asks the managers which ones services return to.
+func listVolumes(r *http.Request, c *client.Client, needs bool) (*shoalv1.VolumeListResponse, error) {
+	resp, err := c.Node.VolumeList(r.Context(), connect.NewRequest(&shoalv1.VolumeListRequest{Needs: needs}))
 	if err != nil {
 		return nil, err
 	}
-	return resp.Msg.Volumes, nil
+	if resp.Msg.GetUnanswered() {
+		return nil, status(http.StatusServiceUnavailable, "no manager answers, so it is unknown which volumes services need: try again")
+	}
+	return resp.Msg, nil
+}
+
+// checkVolumes refuses a container that would get a new volume in place of a service's on another node. It warns of
+// other volumes whose copy in use is elsewhere.
+func checkVolumes(ctx context.Context, c *client.Client, req *shoalv1.CreateTaskRequest) ([]string, error) {
+	names := volumehome.Named(api.ToContainer(req.GetSpec().GetContainer()))
+	places, err := volumehome.Find(ctx, c.Node, names...)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := places.Check(names)
+	if err != nil {
+		return nil, status(http.StatusConflict, "%v", err)
+	}
+	return warnings, nil
 }
 
 func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {
@@ -54,15 +82,15 @@ func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {
 	if err := f.checkFlags("dangling"); err != nil {
 		return err
 	}
-	resp, err := s.c.Node.VolumeList(r.Context(), connect.NewRequest(&shoalv1.VolumeListRequest{}))
+	dangling, whether := f.flag("dangling")
+	resp, err := listVolumes(r, s.c, whether)
 	if err != nil {
 		return err
 	}
-	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: append([]string{}, resp.Msg.GetWarnings()...)}
-	for _, v := range resp.Msg.GetVolumes() {
-		dangling, whether := f.flag("dangling")
+	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: append([]string{}, resp.GetWarnings()...)}
+	for _, v := range resp.GetVolumes() {
 		if d := volumeOf(r, v); f.part("name", d.Name) && f.is("driver", d.Driver) && f.labels("label", d.Labels) &&
-			(!whether || dangling == (len(v.GetInUse()) == 0)) {
+			(!whether || dangling == (len(v.GetInUse()) == 0 && !v.GetNeeded())) {
 			out.Volumes = append(out.Volumes, d)
 		}
 	}
@@ -132,16 +160,16 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 	if !given && !newerThan(r, 42) { // before, all was the default
 		all = true
 	}
-	list, err := s.volumes(r)
+	list, err := listVolumes(r, s.c, all)
 	if err != nil {
 		return err
 	}
 	out := volume.PruneReport{VolumesDeleted: []string{}}
 	var refused error // the user's own volumes are removed all the same
-	for _, v := range list {
+	for _, v := range list.GetVolumes() {
 		labels := volumeOf(r, v).Labels
 		_, marked := labels[anonymousLabel]
-		if len(v.GetInUse()) > 0 || !all && !v.GetAnonymous() && !marked || !f.labels("label", labels) ||
+		if len(v.GetInUse()) > 0 || v.GetNeeded() || !all && !v.GetAnonymous() && !marked || !f.labels("label", labels) ||
 			len(f["label!"]) > 0 && f.labels("label!", labels) {
 			continue
 		}

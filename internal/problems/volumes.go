@@ -31,6 +31,12 @@ func ReadVolumes(ctx context.Context, c *client.Client) (Volumes, error) {
 			p.Title = "Service " + w.Service + " would fail over without its data"
 		case spec.VolumeStays:
 			p.Title = "Service " + w.Service + " can't leave its node"
+		case spec.VolumeLost:
+			p.Title = "The data of volume " + w.Volume + " is missing"
+		case spec.VolumeReader:
+			p.Title = "Service " + w.Service + " reads another copy of its volume"
+		case spec.VolumeMajority:
+			p.Title = "One node has the majority of service " + w.Service
 		default:
 			p.Title = "Volume " + w.Volume + " needs attention"
 		}

@@ -94,6 +94,9 @@ func (s *Store) Use(ctx context.Context, want Volume, fill Filler) (v Volume, re
 		return Volume{}, nil, err
 	}
 	defer s.unlock(want.Name, l)
+	if err := s.admit(ctx, want.Name); err != nil {
+		return Volume{}, nil, err
+	}
 	v, made, err := s.create(ctx, want)
 	if err != nil {
 		return Volume{}, nil, err
@@ -120,7 +123,7 @@ func (s *Store) Open(ctx context.Context, name string) (v Volume, release func()
 		return Volume{}, nil, err
 	}
 	defer s.unlock(name, l)
-	if err := s.adopt(ctx, name); err != nil {
+	if err := errors.Join(s.notLost(name), s.adopt(ctx, name)); err != nil {
 		return Volume{}, nil, err
 	}
 	if v, err = s.Get(name); err != nil {

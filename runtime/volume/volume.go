@@ -64,6 +64,9 @@ type Store struct {
 
 	plugins plugin.Finder
 
+	guarded map[string]guard // see guards
+	unsaved bool             // guarded has changed since it was last saved
+
 	mu    sync.Mutex // of records
 	locks map[string]*lock
 }
@@ -151,6 +154,7 @@ func (s *Store) record(v Volume) (_ Volume, made bool, err error) {
 	} else if !errors.Is(err, ErrNotFound) {
 		return Volume{}, false, err
 	}
+	s.keepLost(v.Name)
 	v.Created, v.Anonymous = time.Now(), v.Task != ""
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -326,7 +330,8 @@ func (s *Store) remove(name string) error {
 		return fmt.Errorf("remove volume %s: %w", name, errors.Join(err, os.Remove(gone)))
 	}
 	s.tell("destroy", v)
-	if err := removeAll(gone); err != nil {
+	_, err = s.unguard(name)
+	if err := errors.Join(removeAll(gone), err); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
 	return nil

@@ -57,6 +57,8 @@ type Mover struct {
 	wake chan struct{} // size 1
 	jobs sync.WaitGroup
 
+	imported sync.Map // names of volumes, until the managers have heard of their import
+
 	fenceMu sync.Mutex // orders fencing with the removal of old marks; taken before mu
 
 	mu      sync.Mutex
@@ -192,7 +194,9 @@ func (m *Mover) Run(ctx context.Context) {
 		}
 		if req.Listed {
 			listedAt, sent = req.Index, list
+			m.forgetImports(list)
 		}
+		m.guard(resp.GetGuards())
 		if index = resp.Index; resp.Changed > listedAt {
 			asked = 0 // the managers need a newer list
 		}
@@ -243,7 +247,7 @@ func (m *Mover) list() (out []*shoalv1.VolumeCopy, marked []string, err error) {
 			marked = append(marked, v.Name)
 		}
 	}
-	if len(out) > state.MaxNodeVolumes {
+	if out = m.annotate(out); len(out) > state.MaxNodeVolumes {
 		return nil, marked, errTooMany
 	}
 	return out, marked, err

@@ -68,10 +68,15 @@ func wireVolume(v volume.Volume, used []string) *shoalv1.Volume {
 }
 
 // VolumeList lists the node's volumes.
-func (a *Server) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.VolumeListRequest]) (*connect.Response[shoalv1.VolumeListResponse], error) {
+func (a *Server) VolumeList(ctx context.Context, req *connect.Request[shoalv1.VolumeListRequest]) (*connect.Response[shoalv1.VolumeListResponse], error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
+	}
+	located, needed, err := a.cfg.Mover.Ask(ctx, req.Msg.GetLocate(), req.Msg.GetNeeds())
+	resp := &shoalv1.VolumeListResponse{Node: a.nodeName(), Located: located, Unanswered: err != nil}
+	if len(req.Msg.GetLocate()) > 0 {
+		return connect.NewResponse(resp), nil
 	}
 	vs, warnings, err := s.ListAll(ctx)
 	if err != nil {
@@ -81,9 +86,11 @@ func (a *Server) VolumeList(ctx context.Context, _ *connect.Request[shoalv1.Volu
 	if err != nil {
 		used = nil // the list is worth having while containerd does not answer
 	}
-	resp := &shoalv1.VolumeListResponse{Node: a.nodeName(), Warnings: warnings}
+	resp.Warnings = warnings
 	for _, v := range vs {
-		resp.Volumes = append(resp.Volumes, wireVolume(v, used[v.Name]))
+		w := wireVolume(v, used[v.Name])
+		_, w.Needed = slices.BinarySearch(needed, v.Name)
+		resp.Volumes = append(resp.Volumes, w)
 	}
 	return connect.NewResponse(resp), nil
 }
@@ -138,7 +145,13 @@ func (a *Server) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1.
 	}
 	users := func(ctx context.Context) ([]string, error) { return a.VolumeUsers(ctx, req.Msg.Name, false) }
 	defer a.cfg.Mover.Tell(ctx)
-	if err := s.RemoveUnused(ctx, req.Msg.Name, users); err != nil && (!req.Msg.Force || !errors.Is(err, volume.ErrNotFound)) {
+	err = s.RemoveUnused(ctx, req.Msg.Name, users)
+	if errors.Is(err, volume.ErrNotFound) { // the user gives up a volume that is lost
+		if was, failed := s.Unguard(req.Msg.GetName()); was {
+			err = failed
+		}
+	}
+	if err != nil && (!req.Msg.Force || !errors.Is(err, volume.ErrNotFound)) {
 		return nil, imageError(err)
 	}
 	return connect.NewResponse(&shoalv1.VolumeRemoveResponse{}), nil
@@ -191,6 +204,10 @@ func (a *Server) VolumeImport(ctx context.Context, stream *connect.ClientStream[
 	defer a.idleVolume(ctx, s, name)
 	if err := s.Replace(ctx, name, in, running); err != nil {
 		return nil, imageError(fmt.Errorf("import volume %s: %w", name, err))
+	}
+	a.cfg.Mover.Imported(name)
+	if _, err := s.Unguard(name); err != nil { // the archive may be empty; the managers guard the volume again
+		return nil, imageError(err)
 	}
 	return connect.NewResponse(&shoalv1.VolumeImportResponse{}), nil
 }

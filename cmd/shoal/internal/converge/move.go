@@ -31,11 +31,11 @@ func NewMoveView(c *cli.Env, quiet bool) *MoveView {
 
 // Show prints the state of a move.
 func (v *MoveView) Show(m *shoalv1.VolumeMove) {
-	line, same := client.MoveLine(m), v.phases[m.Id] == m.Phase
-	if v.quiet || same && (m.Phase != spec.MoveCopying || line == v.last || !v.c.Terminal() && time.Since(v.at) < logProgressEvery) {
+	line, same := client.MoveLine(m), v.phases[m.Id] == m.Phase+m.GetWaitsFor()
+	if v.quiet || same && (m.Phase != spec.MoveCopying || m.GetStalled() || line == v.last || !v.c.Terminal() && time.Since(v.at) < logProgressEvery) {
 		return
 	}
-	v.phases[m.Id], v.last, v.at = m.Phase, line, time.Now()
+	v.phases[m.Id], v.last, v.at = m.Phase+m.GetWaitsFor(), line, time.Now()
 	if !v.c.Terminal() {
 		fmt.Fprintln(v.c.Err, line)
 		return

@@ -47,6 +47,15 @@ func WarnOfVolumes(ctx context.Context, c *cli.Env, svc *shoalv1.Service) {
 	}
 }
 
+// WarnOfScaling is WarnOfVolumes if the last change has given a volume's only writer more replicas.
+func WarnOfScaling(ctx context.Context, c *cli.Env, svc *shoalv1.Service) {
+	s, err := api.ToService(svc)
+	if err == nil && s.Previous != nil && s.Previous.Replicas <= 1 && !s.Spec.Global() &&
+		slices.ContainsFunc(s.VolumeUses(1), func(u spec.VolumeUse) bool { return u.Writes && !u.Own }) {
+		WarnOfVolumes(ctx, c, svc)
+	}
+}
+
 // WarnOfNotes prints what the managers say about the volumes of a service's replicas.
 func WarnOfNotes(ctx context.Context, c *cli.Env, s *shoalv1.Service) {
 	if len(s.GetSpec().GetTask().GetContainer().GetMounts()) == 0 {

@@ -47,7 +47,8 @@ func planDrain(ctx context.Context, c *cli.Env, ref string) (*drain, error) {
 	return d, err
 }
 
-// followDrain warns of data that a drain leaves behind, and waits for the volumes that it moves.
+// followDrain warns of data that a drain leaves behind, and waits for the volumes that it moves and for the
+// replicas that leave in turn.
 func followDrain(ctx context.Context, c *cli.Env, d *drain, detach, quiet bool) error {
 	if len(d.others) > 0 {
 		fmt.Fprintf(c.Err, "warning: these replicas write to a volume or directory of %s, which doesn't move with them: %s\n",
@@ -63,12 +64,40 @@ func followDrain(ctx context.Context, c *cli.Env, d *drain, detach, quiet bool) 
 	leaving := slices.ContainsFunc(d.before.Moves, func(m *shoalv1.VolumeMove) bool {
 		return m.From == d.node.Id && spec.VolumeMove{Phase: m.Phase}.Active()
 	})
-	if detach || !wait && !leaving {
-		return nil
+	var err error
+	if !detach && (wait || leaving) {
+		view := converge.NewMoveView(c, quiet)
+		err = view.End(c.API().AwaitDrain(ctx, d.node.Id, d.before, view.Show))
 	}
-	view := converge.NewMoveView(c, quiet)
-	if err := view.End(c.API().AwaitDrain(ctx, d.node.Id, d.before, view.Show)); err != nil {
+	if !detach && err == nil && len(d.before.GetQueued()) > 0 {
+		err = c.API().AwaitTurns(ctx, d.node.GetId(), func(line string) {
+			if !quiet {
+				fmt.Fprintln(c.Err, line)
+			}
+		})
+	}
+	if err != nil {
 		return cli.Pending("node %s gets no new tasks, but it isn't empty: %w", d.node.Name, err)
 	}
 	return nil
+}
+
+// dataOn returns the warning for the removal of a node that has data which no other node has, or "".
+func dataOn(ctx context.Context, c *cli.Env, node *shoalv1.NodeInfo) (string, error) {
+	known, err := c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+	elsewhere := map[string]bool{}
+	for _, v := range known.GetCopies() {
+		elsewhere[v.GetName()] = elsewhere[v.GetName()] || v.GetNode() != node.GetId() && !v.GetEmpty()
+	}
+	var names []string
+	for _, v := range known.GetCopies() {
+		if v.GetNode() == node.GetId() && !v.GetEmpty() && !v.GetMounted() && !v.GetLost() && (v.GetHome() || !elsewhere[v.GetName()]) {
+			names = append(names, v.GetName())
+		}
+	}
+	if len(names) == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("%s has the data of these volumes: %s; to get it back, join the node again under its name, "+
+		"or restore backups with 'shoal volume import'", node.GetName(), spec.FormatNames(names)), nil
 }

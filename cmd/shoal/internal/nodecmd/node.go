@@ -80,8 +80,15 @@ On a node that still works, run 'shoal leave' instead.`,
 				if err != nil {
 					return err
 				}
+				warning, err := dataOn(cmd.Context(), c, nodes[0])
+				if err != nil {
+					return err
+				}
 				if _, err := c.Control().RemoveNode(cmd.Context(), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: nodes[0].Id, Force: force})); err != nil {
 					return err
+				}
+				if warning != "" {
+					fmt.Fprintf(c.Err, "warning: %s\n", warning)
 				}
 				fmt.Fprintln(c.Out, a)
 			}

@@ -89,6 +89,8 @@ With --canary, the new version starts beside the old one, and gets a share of th
 			fmt.Fprintln(c.Out, sp.Name)
 			if f.Changed("on-missing-volume") {
 				converge.WarnOfVolumes(ctx, c, updated)
+			} else if f.Changed("replicas") {
+				converge.WarnOfScaling(ctx, c, updated)
 			}
 			if updated.GetUpdateStatus().GetState() == spec.Updating && sp.Update.GetOrder() != spec.StopFirst &&
 				slices.ContainsFunc(sp.Ports, func(p *shoalv1.Port) bool { return p.Mode == spec.PortHost }) {

@@ -153,6 +153,9 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 		c.Warn(now.Faults)
 	}
 	changed, err := plan.Deploy(ctx, o)
+	for _, s := range changed {
+		converge.WarnOfScaling(ctx, c, s)
+	}
 	switch {
 	case err != nil && len(changed) > 0:
 		return cli.PendingError{Err: err}

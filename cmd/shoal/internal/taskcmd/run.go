@@ -53,7 +53,7 @@ func runCmd(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run [flags] IMAGE|-- [COMMAND] [ARG...]", Short: "Create and run a task on one node (default: this one)", Args: cobra.ArbitraryArgs,
 		Long: `Run starts a single task from an image or, after --, from a program of the node. It runs on
-this node, or on the one given with --node.
+this node, on the one given with --node, or on the one where a service has the task's volume.
 
 In the foreground it shows the task's output, forwards signals, and returns the task's exit
 status. The status is 125 if the task can't be created, 126 if the command can't be executed,
@@ -107,6 +107,9 @@ and 127 if it isn't found. With -d it prints the task's ID.`,
 				}
 			}
 			if err := c.API().VolumesFrom(cmd.Context(), req, volumesFrom); err != nil {
+				return err
+			}
+			if err := followVolumes(cmd.Context(), c, req); err != nil {
 				return err
 			}
 			if req.Node == "" {

@@ -27,7 +27,7 @@ func volumeExport(c *cli.Env) *cobra.Command {
 				return err
 			}
 			defer func() { err = done(err) }()
-			id, err := c.NodeRef(cmd, node)
+			id, err := backupNode(cmd.Context(), c, args[0], node, false)
 			if err != nil {
 				return err
 			}
@@ -38,7 +38,7 @@ func volumeExport(c *cli.Env) *cobra.Command {
 			return c.API().Explain(localfile.Download(stream, out, (*shoalv1.VolumeExportResponse).GetData))
 		}}
 	cmd.Flags().StringVarP(&output, "output", "o", "", "file to write (default: standard output)")
-	c.OnNode(cmd, &node)
+	onVolumeNode(c, cmd, &node)
 	return cmd
 }
 
@@ -60,7 +60,7 @@ func volumeImport(c *cli.Env) *cobra.Command {
 				defer f.Close()
 				in = f
 			}
-			id, err := c.NodeRef(cmd, node)
+			id, err := backupNode(cmd.Context(), c, args[0], node, true)
 			if err != nil {
 				return err
 			}
@@ -89,6 +89,6 @@ func volumeImport(c *cli.Env) *cobra.Command {
 			_, err = stream.CloseAndReceive()
 			return c.API().Explain(err)
 		}}
-	c.OnNode(cmd, &node)
+	onVolumeNode(c, cmd, &node)
 	return cmd
 }

@@ -76,7 +76,7 @@ func volumeLs(c *cli.Env) *cobra.Command {
 			if allNodes {
 				return listCopies(cmd.Context(), c, quiet)
 			}
-			_, resp, err := volumesOf(c, cmd, node)
+			_, resp, err := volumesOf(c, cmd, node, false)
 			if err != nil {
 				return err
 			}

@@ -99,12 +99,12 @@ func volumeCreate(c *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func volumesOf(c *cli.Env, cmd *cobra.Command, node string) (string, *shoalv1.VolumeListResponse, error) {
+func volumesOf(c *cli.Env, cmd *cobra.Command, node string, needs bool) (string, *shoalv1.VolumeListResponse, error) {
 	id, err := c.NodeRef(cmd, node)
 	if err != nil {
 		return "", nil, err
 	}
-	resp, err := c.Node().VolumeList(cmd.Context(), client.ForNode(&shoalv1.VolumeListRequest{}, id))
+	resp, err := c.Node().VolumeList(cmd.Context(), client.ForNode(&shoalv1.VolumeListRequest{Needs: needs}, id))
 	if err != nil {
 		return "", nil, err
 	}
@@ -115,7 +115,7 @@ func volumeInspect(c *cli.Env) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{Use: "inspect VOLUME [VOLUME...]", Short: "Display detailed information on volumes", Example: "  shoal volume inspect data", Args: cli.AtLeast(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, resp, err := volumesOf(c, cmd, node)
+			_, resp, err := volumesOf(c, cmd, node, false)
 			if err != nil {
 				return err
 			}
@@ -165,15 +165,18 @@ func volumePrune(c *cli.Env) *cobra.Command {
 	var node string
 	var all, force bool
 	cmd := &cobra.Command{Use: "prune", Short: "Remove unused volumes", Example: "  shoal volume prune -a", Args: cli.Exactly(0),
-		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes. It never deletes the volumes of plugins, which other nodes may use.",
+		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes. It never deletes a volume that a stopped service returns to, or the volumes\nof plugins, which other nodes may use.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			id, resp, err := volumesOf(c, cmd, node)
+			id, resp, err := volumesOf(c, cmd, node, all)
 			if err != nil {
 				return err
 			}
+			if resp.GetUnanswered() {
+				return errors.New("no manager answers, so it is unknown which volumes services need: try again, or use 'shoal volume rm'")
+			}
 			var refused error // the user's own volumes are removed all the same
 			for _, v := range resp.Volumes {
-				if len(v.InUse) > 0 || !v.Anonymous && !all || v.GetDriver() != "" {
+				if len(v.InUse) > 0 || v.GetNeeded() || !v.Anonymous && !all || v.GetDriver() != "" {
 					continue
 				}
 				req := client.ForNode(&shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}, id)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/integration/internal/world"
 )
 
@@ -42,6 +43,9 @@ func (t *turn) checkDoctor() {
 	}
 	for name, v := range t.now.services {
 		staying := slices.ContainsFunc(v.programs, func(p program) bool { return !t.now.usable(p.node) })
+		if t.now.hasMajority(v) {
+			wrong = append(wrong, "has the majority of service "+name)
+		}
 		if v.short() {
 			wrong = append(wrong, name)
 		} else if v.paused() || v.canary() != nil || len(v.pending()) > 0 || t.now.hopeless(v) || staying || len(v.Ports) > 0 {
@@ -66,4 +70,11 @@ func (t *turn) checkDoctor() {
 			t.report("7/false-alarm", check, facts{"check-" + check: true}, "%s", text)
 		}
 	}
+}
+
+// hasMajority reports whether most of at least three members run on one node.
+func (s *state) hasMajority(v service) bool {
+	return v.role() == plan.Member && v.replicas() >= 3 && slices.ContainsFunc(v.programs, func(p program) bool {
+		return 2*len(where(v.programs, func(o program) bool { return o.node == p.node })) > v.replicas()
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -21,7 +22,10 @@ func (t *turn) checkRest() {
 		}
 	}
 	for _, m := range t.now.moves {
-		t.report("3/move-hangs", m.Volumes[0], nil, "%s: %s", m.Phase, m.Message)
+		waits := t.now.anyService(func(v service) bool { return v.short() && strings.Contains(m.GetWaitsFor(), v.GetSpec().GetName()) })
+		if !waits || !m.GetStalled() {
+			t.report("3/move-hangs", m.Volumes[0], nil, "%s: %s%s", m.Phase, m.Message, m.GetWaitsFor())
+		}
 	}
 	for _, p := range t.now.programs {
 		if t.now.services[p.service].Service == nil {
@@ -59,6 +63,7 @@ func (t *turn) checkReplicas(name string, v service) {
 		runs := where(v.healthy(), func(p program) bool { return p.task == task.Id })
 		switch state := task.Status.State; {
 		case state == spec.TaskPending.String() && t.mayWait(v, task.Slot):
+		case task.GetStatus().GetCause().GetCode() == cause.WaitsForTurn && v.short():
 		case hopeless && state != spec.TaskRunning.String() && len(runs) == 0 && versionOf(&shoalv1.ServiceSpec{Task: task.Spec}).release == want.release:
 		case state != spec.TaskRunning.String() || task.Desired != spec.DesiredRunning || len(runs) != 1:
 			t.report("3/replica-missing", name, facts{state: true}, "%s is %s: %s", task.Name, state, task.Status.Message)

@@ -1,0 +1,121 @@
+// Package volumehome chooses the node for a command that names a volume and no node: the one whose copy is in use.
+package volumehome
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Places says which nodes have some volumes, as one node has learned it from the managers.
+type Places struct {
+	Self string // the name of that node
+	// Unanswered is set if no manager has answered. The volumes then seem to be nowhere.
+	Unanswered bool
+	copies     []*shoalv1.VolumeCopy
+}
+
+// Find asks a node, which may be a worker, where volumes are.
+func Find(ctx context.Context, node shoalv1connect.NodeClient, names ...string) (Places, error) {
+	if len(names) == 0 {
+		return Places{}, nil
+	}
+	resp, err := node.VolumeList(ctx, connect.NewRequest(&shoalv1.VolumeListRequest{Locate: names}))
+	if err != nil {
+		return Places{}, err
+	}
+	return Places{resp.Msg.GetNode(), resp.Msg.GetUnanswered(), resp.Msg.GetLocated()}, nil
+}
+
+func (p Places) where(name string, ok func(*shoalv1.VolumeCopy) bool) []*shoalv1.VolumeCopy {
+	return slices.DeleteFunc(slices.Clone(p.copies), func(c *shoalv1.VolumeCopy) bool { return c.GetName() != name || !ok(c) })
+}
+
+func (p Places) here(c *shoalv1.VolumeCopy) bool {
+	return c.GetNodeName() == p.Self && c.GetAway() == ""
+}
+
+func hasData(c *shoalv1.VolumeCopy) bool { return !c.GetEmpty() || c.GetMounted() }
+
+// Exists reports whether this node has a volume of that name.
+func (p Places) Exists(name string) bool { return len(p.where(name, p.here)) > 0 }
+
+// InUse returns the copies of a volume that replicas write to. If there are none, it returns those of removed
+// services, which return to them when they are created again.
+func (p Places) InUse(name string) []*shoalv1.VolumeCopy {
+	if out := p.where(name, func(c *shoalv1.VolumeCopy) bool { return len(c.GetWriters()) > 0 }); len(out) > 0 {
+		return out
+	}
+	return p.where(name, (*shoalv1.VolumeCopy).GetHome)
+}
+
+// Elsewhere returns the copies that a command about a volume means, if this node's copy isn't among them. These are
+// the copies in use. With anyData, and if none is in use, they are all that have files.
+func (p Places) Elsewhere(name string, anyData bool) []*shoalv1.VolumeCopy {
+	meant, own := p.InUse(name), p.where(name, func(c *shoalv1.VolumeCopy) bool { return p.here(c) && hasData(c) })
+	if len(meant) == 0 && anyData {
+		meant = p.where(name, hasData)
+	}
+	switch {
+	case len(meant) == 0, slices.ContainsFunc(meant, p.here):
+		return nil
+	case len(own) > 0 && (len(meant[0].GetWriters()) == 0 || own[0].GetMounted()):
+		return nil // no service uses the others now, or all nodes mount the same files
+	}
+	return meant
+}
+
+// Describe says where copies of one volume are, like "volume pg of service db is on node2, which is down".
+func Describe(copies []*shoalv1.VolumeCopy) string {
+	var nodes []string
+	for _, c := range copies {
+		nodes = append(nodes, c.GetNodeName())
+	}
+	first := copies[0]
+	text := "volume " + first.GetName()
+	if writers := first.GetWriters(); len(writers) > 0 {
+		text += " of service " + writers[0]
+	}
+	text += " is on " + spec.FormatNames(nodes)
+	if len(copies) == 1 && first.GetAway() != "" {
+		text += ", which " + first.GetAway()
+	}
+	return text
+}
+
+// Mismatch warns that a node's copy of a volume isn't the one in use. It returns "" if it is, or if none is.
+func (p Places) Mismatch(name, node string) string {
+	used := p.InUse(name)
+	if len(used) == 0 || slices.ContainsFunc(used, func(c *shoalv1.VolumeCopy) bool { return c.GetNodeName() == node || c.GetMounted() }) {
+		return ""
+	}
+	return fmt.Sprintf("%s: the volume of that name on %s is another one", Describe(used), node)
+}
+
+// Named returns the names of a container's volumes whose files are on its node.
+func Named(c spec.Container) (names []string) {
+	for _, u := range c.VolumeUses() {
+		names = append(names, u.Name)
+	}
+	return names
+}
+
+// Check is for a container that can run only on this node. It fails if the container would get a new, empty volume
+// in place of a service's own one, and warns of other volumes whose copy in use is elsewhere.
+func (p Places) Check(names []string) (warnings []string, _ error) {
+	for _, name := range names {
+		if away := p.Elsewhere(name, false); len(away) == 1 && len(away[0].GetWriters()) > 0 && !away[0].GetMounted() && !p.Exists(name) {
+			return nil, fmt.Errorf("%s: run the container there, or first create a separate volume of that name on %s", Describe(away), p.Self)
+		}
+		if text := p.Mismatch(name, p.Self); text != "" {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings, nil
+}
