@@ -40,21 +40,21 @@ func (c *Client) CreateAddress(ctx context.Context, a *shoalv1.Address) (*shoalv
 	return made.GetAddress(), err
 }
 
-// UpdateAddress changes the settings of a floating address with edit, and returns its ID. If the answer is lost, or
-// another command is quicker, it calls edit again with the newer settings.
+// UpdateAddress changes the settings of a floating address with edit, and returns its ID. If another
+// command is quicker, it calls edit again with the newer settings.
 func (c *Client) UpdateAddress(ctx context.Context, ref string, edit func(*shoalv1.Address) error) (string, error) {
 	for {
-		_, _, err := sure(ctx, func() (*connect.Response[shoalv1.UpdateAddressResponse], error) {
-			found, err := c.Addresses(ctx, ref)
-			if err != nil {
-				return nil, err
-			}
-			a := found[0]
-			ref, a.Status = a.GetId(), nil
-			if err := edit(a); err != nil {
-				return nil, err
-			}
-			req := &shoalv1.UpdateAddressRequest{Ref: ref, Version: a.GetVersion(), Address: a}
+		found, err := c.Addresses(ctx, ref)
+		if err != nil {
+			return ref, err
+		}
+		a := found[0]
+		ref, a.Status = a.GetId(), nil
+		if err := edit(a); err != nil {
+			return ref, err
+		}
+		req := &shoalv1.UpdateAddressRequest{Ref: ref, Version: a.GetVersion(), Address: a}
+		_, _, err = sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.UpdateAddressResponse], error) {
 			return c.Control.UpdateAddress(ctx, connect.NewRequest(req))
 		})
 		if connect.CodeOf(err) != connect.CodeAborted || !sleep.For(ctx, addressRetry) {

@@ -30,7 +30,7 @@ func (c *Client) Blobs(ctx context.Context, kind spec.BlobKind, refs ...string) 
 // ReplaceBlob stores a new version of a secret or config, and returns it without data. Services
 // keep their versions until they are updated, see [Client.UseVersion].
 func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blob, error) {
-	resp, _, err := sure(ctx, func() (*connect.Response[shoalv1.ReplaceBlobResponse], error) {
+	resp, _, err := sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.ReplaceBlobResponse], error) {
 		return c.Control.ReplaceBlob(ctx, connect.NewRequest(&shoalv1.ReplaceBlobRequest{Blob: b}))
 	})
 	if err != nil && connect.CodeOf(err) == connect.CodeUnimplemented {

@@ -38,8 +38,10 @@ func New(socket string) *Client {
 
 // Through returns a client that sends its requests through h. socket says in errors where the agent is.
 func Through(socket string, h connect.HTTPClient) *Client {
-	o := connect.WithInterceptors(settle{}, explain{socket}, again{new(atomic.Bool)})
-	return &Client{socket, shoalv1connect.NewControlClient(h, "http://shoal", o), shoalv1connect.NewNodeClient(h, "http://shoal", o), shoalv1connect.NewLocalClient(h, "http://shoal", o)}
+	o := connect.WithInterceptors(explain{socket}, again{new(atomic.Bool)})
+	local := shoalv1connect.NewLocalClient(h, "http://shoal", o)
+	control := shoalv1connect.NewControlClient(h, "http://shoal", connect.WithInterceptors(settle{local}), o)
+	return &Client{socket, control, shoalv1connect.NewNodeClient(h, "http://shoal", o), local}
 }
 
 // Explain adds what to do to an error that says that no agent responds. It returns other

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -110,23 +111,27 @@ func (g again) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.S
 	return next
 }
 
-// settle makes changes outlast a leader that is lost while it works on them: it repeats those
-// that have the same result when made twice. Other changes return an error that says that the
-// outcome is unknown.
-type settle struct{}
+// settle makes changes outlast an agent or a leader that is lost while it works on them: it repeats
+// them under the same ID. If the managers are too old for that, it repeats only those that have the
+// same result when made twice. Other changes then return an error that says that the outcome is unknown.
+type settle struct{ agent shoalv1connect.LocalClient }
 
-func (settle) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (s settle) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+		if !calls.Changes(req.Spec().Procedure) {
+			return next(ctx, req)
+		}
+		sent, callerRepeats := time.Now(), identify(ctx, req)
 		resp, err := next(ctx, req)
-		if !isCut(err) {
+		if !isCut(err) || callerRepeats {
 			return resp, err
 		}
 		made, code := settled(req.Any())
-		if made == nil {
+		if made == nil && !remembers(ctx, s.agent) {
 			return resp, err
 		}
 		unknown := err
-		for since := time.Now(); !tooLong(since, err) && sleep.For(ctx, reAsk); {
+		for since := time.Now(); !tooLong(since, err) && sleep.For(ctx, reAsk) && !forgotten(sent); {
 			resp, err = next(ctx, req)
 			switch {
 			case err == nil:
@@ -208,8 +213,8 @@ func afterCut(err error) error {
 }
 
 // sure is repeat for a change whose error says nothing about earlier tries.
-func sure[T any](ctx context.Context, call func() (T, error)) (v T, cut bool, err error) {
-	if v, cut, err = repeat(ctx, func(bool) (T, error) { return call() }); cut {
+func sure[T any](ctx context.Context, call func(context.Context) (T, error)) (v T, cut bool, err error) {
+	if v, cut, err = repeat(ctx, func(ctx context.Context, _ bool) (T, error) { return call(ctx) }); cut {
 		err = afterCut(err)
 	}
 	return v, cut, err
@@ -217,14 +222,15 @@ func sure[T any](ctx context.Context, call func() (T, error)) (v T, cut bool, er
 
 // repeat makes a call that may be made twice, until it gets an answer or has waited too long. cut reports
 // whether the answer to an earlier try was lost.
-func repeat[T any](ctx context.Context, call func(cut bool) (T, error)) (v T, cut bool, err error) {
+func repeat[T any](ctx context.Context, call func(ctx context.Context, cut bool) (T, error)) (v T, cut bool, err error) {
+	ctx = oneChange(ctx)
 	for since := time.Now(); ; {
-		v, err = call(cut)
+		v, err = call(ctx, cut)
 		if !isCut(err) && (!cut || !IsRetryable(err)) {
 			return v, cut, err
 		}
 		cut = true
-		if tooLong(since, err) || !sleep.For(ctx, reAsk) {
+		if tooLong(since, err) || !sleep.For(ctx, reAsk) || forgotten(since) {
 			return v, cut, err
 		}
 	}
@@ -251,7 +257,7 @@ func (c *Client) unknown(ctx context.Context, err error, what, see string, look 
 func create[Q, A any](ctx context.Context, c *Client, what, see string, msg *Q,
 	call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), look func(context.Context) error,
 ) (*A, error) {
-	resp, cut, err := repeat(ctx, func(cut bool) (*connect.Response[A], error) {
+	resp, cut, err := repeat(ctx, func(ctx context.Context, cut bool) (*connect.Response[A], error) {
 		req := connect.NewRequest(msg)
 		if cut {
 			req.Header().Set(peer.RepeatedHeader, "1")
@@ -306,7 +312,7 @@ func (c *Client) CreateNetwork(ctx context.Context, req *shoalv1.CreateNetworkRe
 // UpdateService changes a service. Of a change whose answer was lost, which another
 // try finds made, it is the answer.
 func (c *Client) UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRequest) (*shoalv1.Service, error) {
-	resp, cut, err := sure(ctx, func() (*connect.Response[shoalv1.UpdateServiceResponse], error) {
+	resp, cut, err := sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.UpdateServiceResponse], error) {
 		return c.Control.UpdateService(ctx, connect.NewRequest(req))
 	})
 	if err == nil {
@@ -330,7 +336,7 @@ func (c *Client) UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRe
 
 // remove makes a call that takes something away. What is gone after a call whose
 // answer was lost was taken away by that.
-func remove[T any](ctx context.Context, call func() (T, error)) error {
+func remove[T any](ctx context.Context, call func(context.Context) (T, error)) error {
 	_, cut, err := sure(ctx, call)
 	if cut && connect.CodeOf(err) == connect.CodeNotFound {
 		return nil
@@ -349,7 +355,7 @@ func (c *Client) RemoveService(ctx context.Context, ref string) error {
 	if len(found) == 1 {
 		ref = found[0].GetId()
 	}
-	return remove(ctx, func() (*connect.Response[shoalv1.RemoveServiceResponse], error) {
+	return remove(ctx, func(ctx context.Context) (*connect.Response[shoalv1.RemoveServiceResponse], error) {
 		return c.Control.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: ref}))
 	})
 }
@@ -357,7 +363,7 @@ func (c *Client) RemoveService(ctx context.Context, ref string) error {
 // StartTask has a task run again. It may be asked for twice: the run in the request is made
 // once.
 func (c *Client) StartTask(ctx context.Context, req *shoalv1.StartTaskRequest) (*shoalv1.Task, error) {
-	resp, _, err := sure(ctx, func() (*connect.Response[shoalv1.StartTaskResponse], error) {
+	resp, _, err := sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.StartTaskResponse], error) {
 		return c.Control.StartTask(ctx, connect.NewRequest(req))
 	})
 	if err != nil {
@@ -369,7 +375,7 @@ func (c *Client) StartTask(ctx context.Context, req *shoalv1.StartTaskRequest) (
 // RenameTask gives a task another name. One that has it after a call whose answer was lost
 // has it by that.
 func (c *Client) RenameTask(ctx context.Context, id, name string) error {
-	_, cut, err := sure(ctx, func() (*connect.Response[shoalv1.RenameTaskResponse], error) {
+	_, cut, err := sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.RenameTaskResponse], error) {
 		return c.Control.RenameTask(ctx, connect.NewRequest(&shoalv1.RenameTaskRequest{Ref: id, Name: name}))
 	})
 	if err != nil && cut {
@@ -382,7 +388,7 @@ func (c *Client) RenameTask(ctx context.Context, id, name string) error {
 
 // UpdateTask changes the limits and the restart policy of a task.
 func (c *Client) UpdateTask(ctx context.Context, req *shoalv1.UpdateTaskRequest) error {
-	_, _, err := sure(ctx, func() (*connect.Response[shoalv1.UpdateTaskResponse], error) {
+	_, _, err := sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.UpdateTaskResponse], error) {
 		return c.Control.UpdateTask(ctx, connect.NewRequest(req))
 	})
 	return err
@@ -400,7 +406,7 @@ func (c *Client) StopTask(ctx context.Context, req *shoalv1.StopTaskRequest) err
 			req.Ref = found[0].GetId()
 		}
 	}
-	return remove(ctx, func() (*connect.Response[shoalv1.StopTaskResponse], error) {
+	return remove(ctx, func(ctx context.Context) (*connect.Response[shoalv1.StopTaskResponse], error) {
 		return c.Control.StopTask(ctx, connect.NewRequest(req))
 	})
 }

@@ -50,7 +50,7 @@ func (c *Client) Volumes(ctx context.Context, req *shoalv1.ListVolumesRequest) (
 // MoveVolume begins or cancels the move of a volume. It retries if the agent or the leader restarts.
 func (c *Client) MoveVolume(ctx context.Context, req *shoalv1.MoveVolumeRequest) (*shoalv1.VolumeMove, error) {
 	req.Id = spec.NewID()
-	resp, _, err := sure(ctx, func() (*connect.Response[shoalv1.MoveVolumeResponse], error) {
+	resp, _, err := sure(ctx, func(ctx context.Context) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
 		return c.Control.MoveVolume(ctx, connect.NewRequest(req))
 	})
 	if err != nil {

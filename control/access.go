@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
@@ -30,6 +31,7 @@ type act struct {
 	user     spec.User // zero: the actor has the rights of a node
 	entry    spec.AuditEntry
 	proposed bool // the entry went into the log with a command
+	once     *once.Call
 }
 
 type actKey struct{}
@@ -116,7 +118,10 @@ func (c checker) run(
 	var err error
 	c.s.m.fsm.read(func(st *state.State) {
 		describe(st, &a.entry, request)
-		if a.user, err = admit(st, a, procedure); err == nil && restricted(a.user, procedure) {
+		// The first try was checked and recorded. Its object may be gone by now.
+		a.once = once.Begin(st, a.actor, procedure, h, request)
+		a.proposed = a.once.Repeats()
+		if a.user, err = admit(st, a, procedure); err == nil && restricted(a.user, procedure) && !a.once.Repeats() {
 			err = asRPCError(rights.Of(st, a.user).Check(request))
 		}
 	})

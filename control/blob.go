@@ -65,7 +65,7 @@ func (s *service) UpdateBlob(ctx context.Context, req *connect.Request[shoalv1.U
 	if err != nil {
 		return nil, err
 	}
-	if len(req.Msg.Data) > 0 {
+	if len(req.Msg.Data) > 0 && !callOf(ctx).Repeats() {
 		var b spec.Blob
 		if err := s.read(func(st *state.State) (err error) { b, err = st.Blob(kind, req.Msg.Ref); return err }); err != nil {
 			return nil, err
@@ -89,6 +89,12 @@ func (s *service) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.
 	b, err := newBlob(req.Msg.Blob, spec.NewID())
 	if err != nil {
 		return nil, err
+	}
+	if first, repeated := firstResult(ctx); repeated {
+		if first.Err != nil {
+			return nil, errorOf(first)
+		}
+		return connect.NewResponse(&shoalv1.ReplaceBlobResponse{Blob: api.Blob(*first.Blob)}), nil
 	}
 	var is spec.Blob
 	if err := s.read(func(st *state.State) (err error) {

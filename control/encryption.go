@@ -119,7 +119,9 @@ func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[sho
 	if err != nil {
 		return nil, err
 	}
-	if !req.Msg.Look {
+	if first, repeated := firstResult(ctx); first.Err != nil {
+		return nil, errorOf(first)
+	} else if !req.Msg.Look && !repeated {
 		was := e
 		if e.Keep < e.Newest {
 			// Both generations are in use: there is no device for a third.

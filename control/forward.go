@@ -3,6 +3,7 @@ package control
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +34,8 @@ import (
 const (
 	// notLeaderHeader marks an answer that says "ask another": nothing was done.
 	notLeaderHeader = "Shoal-Not-Leader"
-	// requestHeader is the ID of what a call is to create: made twice, it creates one.
+	// requestHeader is the ID of what a call is to create: made twice, it creates one. A change that has it
+	// may be sent again.
 	requestHeader = "Shoal-Request"
 
 	leaderWait    = 10 * time.Second       // default of ForwarderConfig.Wait
@@ -166,7 +168,11 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	r.Header.Del(requestHeader)
-	if calls.Of(r.URL.Path).Has(calls.Creates) {
+	changes := calls.Changes(r.URL.Path)
+	if changes && r.Header.Get(peer.OnceHeader) == "" { // an older client sends none
+		r.Header.Set(peer.OnceHeader, rand.Text())
+	}
+	if calls.Of(r.URL.Path).Has(calls.Creates) || changes && m != nil && m.level() >= calls.OnceLevel {
 		r.Header.Set(requestHeader, spec.NewID())
 	}
 	start := time.Now()

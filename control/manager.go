@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/internal/leases"
+	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
@@ -410,6 +411,7 @@ func (m *Manager) lead(ctx context.Context) {
 	wg.Go(func() { m.schedule(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
 	wg.Go(func() { m.leases.Lead(ctx, term) })
+	wg.Go(func() { once.Forget(ctx, m.fsm.read, m.Propose) })
 	wg.Go(func() { m.judgeCanaries(ctx) })
 	wg.Go(func() { m.keepVoters(ctx) })
 	wg.Go(func() { m.keepGossipKeys(ctx) })
@@ -505,6 +507,8 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if !m.IsLeader() {
 		return state.Result{}, errNotLeader()
 	}
+	call, note := callOf(ctx), c.Request
+	c.Request = call.Request(note)
 	level, err := m.allowed(c)
 	if err != nil {
 		return state.Result{}, err
@@ -530,10 +534,10 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if !ok {
 		return r, connect.NewError(connect.CodeInternal, fmt.Errorf("unexpected answer of the state machine: %T", f.Response()))
 	}
-	if r.Err != nil {
-		return r, rpcError(r.Err)
+	if call.Applied(r); call == nil && note != nil {
+		r.Note = note.Note
 	}
-	return r, nil
+	return r, errorOf(r)
 }
 
 // verify makes sure that this manager still leads before a read. A confirmation

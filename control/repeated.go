@@ -2,19 +2,58 @@ package control
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
+	"connectrpc.com/connect"
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/peer"
 )
 
+// callOf returns the call with an ID that a context belongs to, or nil.
+func callOf(ctx context.Context) *once.Call {
+	if a := actOf(ctx); a != nil {
+		return a.once
+	}
+	return nil
+}
+
+// firstResult returns the result of an earlier try of a call. A handler needs it if it looks at the state before it
+// proposes, because the state has changed since that try. Otherwise Propose returns the same.
+func firstResult(ctx context.Context) (r state.Result, repeated bool) {
+	if c := callOf(ctx); c.Repeats() {
+		return *c.First, true
+	}
+	return state.Result{}, false
+}
+
+// errorOf returns a result's error for the API.
+func errorOf(r state.Result) error {
+	switch {
+	case r.Err == nil:
+		return nil
+	case errors.Is(r.Err, state.ErrAnswerGone):
+		err := connect.NewError(connect.CodeDataLoss, r.Err)
+		err.Meta().Set(peer.UnknownHeader, "1")
+		return err
+	}
+	return rpcError(r.Err)
+}
+
+// noting returns a command whose result has a text as its Note. For a repeated call, that is the first try's text.
+func noting(text string, c state.Command) state.Command {
+	c.Request = &state.Request{Note: text}
+	return c
+}
+
 // keptCreations is how many creations a manager remembers. A call is repeated within a minute or so.
 const keptCreations = 1024
 
-// creations are the results of the latest creations in the log. They let a leader answer a repeated call
-// whose object was removed in the meantime, which would otherwise be created again. They are no part of
+// creations are the results of the latest creations in the log. Below calls.OnceLevel, they let a leader answer a
+// repeated call whose object was removed in the meantime, which would otherwise be created again. They are no part of
 // the state, so a manager has none from before the snapshot that it started from.
 type creations struct {
 	results *lru.Cache[creation, state.Result]

@@ -97,6 +97,9 @@ func (s *service) ListRoutes(
 func (s *service) RenewRoute(
 	ctx context.Context, req *connect.Request[shoalv1.RenewRouteRequest],
 ) (*connect.Response[shoalv1.RenewRouteResponse], error) {
+	if first, repeated := firstResult(ctx); repeated {
+		return connect.NewResponse(&shoalv1.RenewRouteResponse{}), errorOf(first)
+	}
 	host, err := canonicalHost(req.Msg.Host)
 	if err == nil {
 		err = s.m.verify()

@@ -447,7 +447,7 @@ func (s *service) nodeInfo(n spec.Node) *shoalv1.NodeInfo {
 
 func (s *service) UpdateNode(ctx context.Context, req *connect.Request[shoalv1.UpdateNodeRequest]) (*connect.Response[shoalv1.UpdateNodeResponse], error) {
 	r := req.Msg
-	if r.Role != nil && *r.Role == spec.RoleWorker {
+	if r.Role != nil && *r.Role == spec.RoleWorker && !callOf(ctx).Repeats() {
 		if err := s.read(func(st *state.State) error { return s.lastManager(st, r.Ref, "made a worker") }); err != nil {
 			return nil, err
 		}
@@ -515,6 +515,9 @@ func (s *service) lastManager(st *state.State, ref, what string) error {
 }
 
 func (s *service) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.RemoveNodeRequest]) (*connect.Response[shoalv1.RemoveNodeResponse], error) {
+	if first, repeated := firstResult(ctx); repeated {
+		return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), errorOf(first)
+	}
 	var n spec.Node
 	err := s.read(func(st *state.State) (err error) {
 		if n, err = st.Node(req.Msg.Ref); err != nil {

@@ -281,10 +281,11 @@ func (s *service) UnlockKey(ctx context.Context, req *connect.Request[shoalv1.Un
 		return connect.NewResponse(&shoalv1.UnlockKeyResponse{Key: t.Unlock}), nil
 	}
 	key := NewUnlockKey()
-	if _, err := s.m.Propose(ctx, state.Command{RotateUnlock: &state.RotateUnlock{Key: key, Was: t.UnlockGeneration}}); err != nil {
+	res, err := s.m.Propose(ctx, noting(key, state.Command{RotateUnlock: &state.RotateUnlock{Key: key, Was: t.UnlockGeneration}}))
+	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.UnlockKeyResponse{Key: key}), nil
+	return connect.NewResponse(&shoalv1.UnlockKeyResponse{Key: res.Note}), nil
 }
 
 // nodeByID finds a node by its whole ID.
@@ -346,12 +347,13 @@ func (s *service) RotateToken(ctx context.Context, req *connect.Request[shoalv1.
 		return nil, err
 	}
 	secret := peer.NewSecret()
-	_, err = s.m.Propose(ctx, state.Command{RotateToken: &state.RotateToken{Role: req.Msg.Role, Secret: secret,
-		OldHash: peer.HashSecret(t.Tokens[req.Msg.Role].Secret), Now: time.Now().UnixMilli()}})
+	token := peer.Token{Digest: Tokens(t, req.Msg.Role).Digest, Secret: secret}.String()
+	res, err := s.m.Propose(ctx, noting(token, state.Command{RotateToken: &state.RotateToken{Role: req.Msg.Role, Secret: secret,
+		OldHash: peer.HashSecret(t.Tokens[req.Msg.Role].Secret), Now: time.Now().UnixMilli()}}))
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.RotateTokenResponse{Token: peer.Token{Digest: Tokens(t, req.Msg.Role).Digest, Secret: secret}.String()}), nil
+	return connect.NewResponse(&shoalv1.RotateTokenResponse{Token: res.Note}), nil
 }
 
 // ---- the root ----
@@ -423,10 +425,11 @@ func (s *service) RotateCA(ctx context.Context, _ *connect.Request[shoalv1.Rotat
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
-	if _, err := s.m.Propose(ctx, state.Command{RotateRoot: &state.RotateRoot{Root: r}}); err != nil {
+	res, err := s.m.Propose(ctx, noting(r.Digest, state.Command{RotateRoot: &state.RotateRoot{Root: r}}))
+	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.RotateCAResponse{Digest: r.Digest}), nil
+	return connect.NewResponse(&shoalv1.RotateCAResponse{Digest: res.Note}), nil
 }
 
 // rootsInterval is how often it is looked whether all nodes have moved.

@@ -98,11 +98,11 @@ func (s *service) CreateUser(
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.m.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Create: u}})
+	res, err := s.m.Propose(ctx, noting(invitation, state.Command{ChangeUser: &state.ChangeUser{Create: u}}))
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: invitation}), nil
+	return connect.NewResponse(&shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: res.Note}), nil
 }
 
 // UpdateUser changes the rights or the keys of a user.
@@ -122,11 +122,11 @@ func (s *service) UpdateUser(
 			return nil, err
 		}
 	}
-	res, err := s.m.Propose(ctx, state.Command{ChangeUser: c})
+	res, err := s.m.Propose(ctx, noting(resp.Invitation, state.Command{ChangeUser: c}))
 	if err != nil {
 		return nil, err
 	}
-	resp.User = api.User(*res.User)
+	resp.User, resp.Invitation = api.User(*res.User), res.Note
 	return connect.NewResponse(resp), nil
 }
 

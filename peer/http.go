@@ -97,6 +97,9 @@ const UnknownHeader = "Shoal-Unknown-Outcome"
 // time.
 const LeftOpenHeader = "Shoal-Left-Open"
 
+// OnceHeader has the ID that all tries of one change share, so that it takes effect once.
+const OnceHeader = "Shoal-Once"
+
 // RepeatedHeader marks a request whose earlier try may have been carried out.
 const RepeatedHeader = "Shoal-Repeated"
 

@@ -26,6 +26,8 @@ type Command struct {
 	// Audit is no kind of command. It is added to the audit log with the command's outcome, so that the log has every
 	// change that was made.
 	Audit *AuditRecord `json:"audit,omitempty" level:"12"`
+	// Request is no kind of command either. It makes the command take effect once.
+	Request *Request `json:"request,omitempty" level:"14"`
 
 	InitCluster   *InitCluster   `json:"init_cluster,omitempty"`
 	CreateNetwork *CreateNetwork `json:"create_network,omitempty"`
@@ -81,7 +83,8 @@ type Command struct {
 	ChangeUser  *ChangeUser  `json:"change_user,omitempty" level:"12"`
 	RecordAudit *RecordAudit `json:"record_audit,omitempty" level:"12"`
 
-	EndLeases *EndLeases `json:"end_leases,omitempty" level:"14"`
+	EndLeases      *EndLeases      `json:"end_leases,omitempty" level:"14"`
+	ForgetRequests *ForgetRequests `json:"forget_requests,omitempty" level:"14"`
 }
 
 // Cluster is what is fixed at init.
@@ -346,7 +349,7 @@ func Decode(b []byte) (Command, error) {
 // Kind names the kind of command that is set, like "CreateNetwork"; "" when
 // none or more than one is.
 func (c Command) Kind() string {
-	c.Audit = nil
+	c.Audit, c.Request = nil, nil
 	v, kind := reflect.ValueOf(c), ""
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Kind() == reflect.Pointer && !f.IsNil() {

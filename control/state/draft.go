@@ -17,7 +17,7 @@ type Draft struct {
 // Draft returns a Draft without the history of tasks, which decides nothing about other commands.
 func (s *State) Draft() (Draft, error) {
 	lean := *s
-	lean.certificates, lean.audit = certificates{}, auditLog{}
+	lean.certificates, lean.audit, lean.requests = certificates{}, auditLog{}, Requests{}
 	lean.blobs, lean.tasks = nil, maps.Clone(s.tasks)
 	maps.DeleteFunc(lean.tasks, func(_ string, t *task) bool {
 		return t.Service != "" && t.Desired == spec.DesiredShutdown && !t.holds()

@@ -135,7 +135,7 @@ func (s *State) stir(c Command) {
 			}
 		}
 	case c.CreateService != nil, c.JudgeCanary != nil: // see renew
-	case c.ChangeAddress != nil, c.ChangeUser != nil, c.RecordAudit != nil:
+	case c.ChangeAddress != nil, c.ChangeUser != nil, c.RecordAudit != nil, c.ForgetRequests != nil:
 	case c.UpdateProxy != nil, c.ChangeCertificates != nil:
 	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.ReplaceBlob != nil, c.SetGossipKeys != nil:
 	case c.ReportVolumes != nil: // replicas without a node are planned anyway; see also setMovePhase

@@ -47,7 +47,8 @@ type snapshot struct {
 	Users []spec.User   `json:"users,omitempty" level:"12"`
 	Audit []AuditRecord `json:"audit,omitempty" level:"12"`
 
-	Leases []WriterLease `json:"leases,omitempty" level:"14"`
+	Leases   []WriterLease   `json:"leases,omitempty" level:"14"`
+	Requests []requestRecord `json:"requests,omitempty" level:"14"`
 }
 
 type networkSnapshot struct {
@@ -106,7 +107,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	}
 	out.Volumes, out.Moves = s.volumes.snapshot()
 	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
-	out.Leases = s.writers.leases
+	out.Leases, out.Requests = s.writers.leases, s.requests.snapshot()
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
@@ -191,7 +192,7 @@ func restore(b []byte) (*State, error) {
 	if err := s.restoreAddresses(in.Addresses); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.users.restore(in.Users), s.audit.restore(in.Audit)); err != nil {
+	if err := cmp.Or(s.users.restore(in.Users), s.audit.restore(in.Audit), s.requests.restore(in.Requests)); err != nil {
 		return nil, err
 	}
 	for _, ns := range in.Networks {

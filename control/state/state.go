@@ -29,8 +29,9 @@ type State struct {
 	writers    writers
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
-	users users
-	audit auditLog
+	users    users
+	audit    auditLog
+	requests Requests
 
 	proxy        ProxySettings
 	certificates certificates
@@ -139,8 +140,9 @@ type Result struct {
 	Move    *spec.VolumeMove
 	Address *spec.Address
 	User    *spec.User
-	Applied int // of Schedule: operations carried out
-	Skipped int // of Schedule: operations whose precondition no longer held
+	Note    string // see Request
+	Applied int    // of Schedule: operations carried out
+	Skipped int    // of Schedule: operations whose precondition no longer held
 }
 
 // New returns the state before init.
@@ -484,7 +486,7 @@ func (t *task) holder() string { return "task " + t.Name }
 func (v *service) holder() string { return "service " + v.Spec.Name }
 
 // Apply carries one command out. It never panics; a command that is refused
-// changes nothing but Index and the audit log. The index must grow with each call.
+// changes nothing but Index, the audit log and Requests. The index must grow with each call.
 func (s *State) Apply(index uint64, c Command) Result {
 	s.index, s.rules, s.marked = index, c.Rules, s.marked[:0]
 	defer s.reindex()
@@ -495,8 +497,17 @@ func (s *State) Apply(index uint64, c Command) Result {
 	if s.cluster == nil && c.InitCluster == nil {
 		return Result{Err: failf(ErrInvalid, "there is no cluster yet: create one with 'shoal init'")}
 	}
+	if c.Request != nil {
+		if first, repeated := s.requests.Result(c.Request.ID); repeated {
+			return first
+		}
+	}
 	s.stir(c)
 	r := s.dispatch(c)
+	if c.Request != nil {
+		r.Note = c.Request.Note
+		s.requests.remember(c.Request.ID, index, r)
+	}
 	if r.Err == nil && c.releasesBlobs() {
 		s.sweepBlobs()
 	}
@@ -576,6 +587,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.volumes.report(c.ReportVolumes)
 	case c.MoveVolume != nil:
 		return s.volumes.move(c.MoveVolume)
+	case c.ForgetRequests != nil:
+		return s.requests.forget(c.ForgetRequests)
 	case c.EndLeases != nil:
 		return s.writers.end(c.EndLeases)
 	case c.UpdateCluster != nil:

@@ -38,6 +38,8 @@ func TestViolations(t *testing.T) {
 		"update of a missing object": {op(0, 1, Update, "a", Done)},
 		"update repeated after its answer": {created, op(2, 3, Update, "b", Done), op(4, 5, Update, "c", Done),
 			op(6, 7, Read, "b", Done)},
+		"update repeated before its answer": {created, op(2, 9, Update, "b", Done), op(3, 4, Read, "b", Done),
+			op(5, 6, Update, "c", Done), op(10, 11, Read, "b", Done)},
 		"unknown before its start": {created, op(4, 5, Update, "b", Unknown), op(2, 3, Read, "b", Done)},
 		"unknown takes effect twice": {op(0, 1, Create, "a", Unknown), op(2, 3, Read, "a", Done),
 			op(4, 5, Remove, "", Done), op(6, 7, Read, "a", Done)},
@@ -72,11 +74,9 @@ func TestLinearizable(t *testing.T) {
 		"unknown, at once": {created, op(2, 3, Swap, "a>b", Unknown), op(4, 5, Read, "b", Done)},
 		"unknown, later": {created, op(2, 3, Update, "b", Unknown), op(4, 5, Read, "a", Done),
 			op(6, 7, Read, "b", Done)},
-		"unknown, never":   {created, op(2, 3, Remove, "", Unknown), op(4, 5, Read, "a", Done)},
-		"unknown, refused": {created, op(2, 3, Create, "b", Unknown), op(4, 5, Read, "a", Done)},
-		"unknown read":     {created, op(2, 3, Read, "", Unknown), op(4, 5, Read, "a", Done)},
-		"update repeated before its answer": {created, op(2, 9, Update, "b", Done), op(3, 4, Read, "b", Done),
-			op(5, 6, Update, "c", Done), op(10, 11, Read, "b", Done)},
+		"unknown, never":             {created, op(2, 3, Remove, "", Unknown), op(4, 5, Read, "a", Done)},
+		"unknown, refused":           {created, op(2, 3, Create, "b", Unknown), op(4, 5, Read, "a", Done)},
+		"unknown read":               {created, op(2, 3, Read, "", Unknown), op(4, 5, Read, "a", Done)},
 		"two removals of one object": {created, op(2, 9, Remove, "", Done), op(3, 4, Remove, "", Done)},
 	} {
 		if failures := Check(ops, time.Minute); len(failures) > 0 {

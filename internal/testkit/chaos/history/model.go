@@ -95,18 +95,11 @@ func operations(ops []Op) []porcupine.Operation {
 				o.End = o.Start // from then on, step counts it
 			}
 		}
-		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Start), Return: int64(o.End), Metadata: i}
-		out = append(out, p)
-		if repeats(o) {
-			out = append(out, p) // where there was one try, the checker puts the two next to each other
-		}
+		out = append(out,
+			porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Start), Return: int64(o.End), Metadata: i})
 	}
 	return out
 }
-
-// repeats reports whether a command can take effect twice. A client repeats it after a lost answer, and nothing
-// tells the second try from a new command.
-func repeats(o Op) bool { return (o.Verb == Update || o.Verb == Put) && o.Outcome != Missing }
 
 // lastSeen returns the values that the object is known to have had, each with the latest time at which a command
 // can have seen it.

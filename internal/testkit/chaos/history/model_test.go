@@ -71,9 +71,7 @@ func plainlyLinearizable(ops []Op) bool {
 			p.Return = math.MaxInt64
 		}
 		if informative(o) {
-			if all = append(all, p); repeats(o) {
-				all = append(all, p)
-			}
+			all = append(all, p)
 		}
 	}
 	return porcupine.CheckOperations(porcupine.Model{
