@@ -19,6 +19,7 @@ func machineChecks(cfg Config) []doctor.Check {
 		checks.DataPath(cfg.VIP.Name(), cfg.VIPReason),
 		images.Check(cfg.Images),
 		checks.Limits,
+		checks.VolumeDisks(cfg.Volumes),
 	}
 }
 
@@ -38,6 +39,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Canaries,
 		checks.Volumes,
 		writers.Advice{Volumes: cfg.Volumes}.Check,
+		m.images.CheckServices,
 		m.certs.Check,
 		checks.Rules,
 		disk.Faults(m.diskFaults).Check,

@@ -165,6 +165,7 @@ func (m *member) buildTasks(id identity.Identity) {
 func (m *member) buildStorage(id identity.Identity) {
 	m.images = images.New(images.Config{
 		Node: id.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
+		Manager: func() *control.Manager { return m.manager.Current() }, Solo: func() bool { return m.self.Get().Solo },
 		Changed: m.reports.Wake, Log: m.log,
 	})
 	m.plugins = &plugins.Watcher{Store: m.cfg.Volumes, Changed: m.reports.Wake}
@@ -202,7 +203,8 @@ func (m *member) buildRenewal() {
 func (m *member) buildAPI() {
 	m.api = nodeapi.New(m.ctx, nodeapi.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
-		Images: m.cfg.Images, TellImages: m.images.Tell, Volumes: m.cfg.Volumes, Mover: m.mover,
+		Images: m.cfg.Images, TellImages: m.images.Tell, Remover: m.images.Remover,
+		Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		RouteStats: m.proxy.RouteStats, AimProxy: m.proxy.Aim, Dial: m.cfg.Dial,
 		Check:  m.cfg.gate.Interceptor(m.tasks.Find),

@@ -22,6 +22,7 @@ func TestContainersOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	run := inTurns(t, "duo", lab.Options{Nodes: 2, Containers: true})
 	run("Containers", testContainers)
+	run("NeededImagesStay", testNeededImagesStay)
 	run("Volumes", testVolumes)
 	run("StackRemovalWhileNodeIsDown", testStackRemovalWhileNodeIsDown)
 	run("Deploy", testDeploy)

@@ -34,7 +34,8 @@ type Images interface {
 	// RemoveImage takes one away, by name or digest; ErrNotFound.
 	RemoveImage(ctx context.Context, ref string, force bool) ([]string, error)
 	// PruneImages removes those that no task uses: all of them, or those without a
-	// tag; only what was not used for so long; onlyTasks, what only tasks asked for.
+	// tag; only what was not used for so long; onlyTasks, what only tasks asked for, or has lost
+	// its tag to another image. It leaves those that are [Spared].
 	PruneImages(ctx context.Context, all bool, unused time.Duration, onlyTasks bool) (gone []string, bytes int64, err error)
 	InspectImage(ctx context.Context, ref string) (Image, json.RawMessage, error)
 	Load(ctx context.Context, r io.Reader, name string) ([]string, error)
@@ -49,6 +50,9 @@ type ResolvedImage struct {
 	// Pulled and RegistryError are set if the registry gave no digest, and Ref is what it gave for an earlier pull.
 	Pulled        time.Time
 	RegistryError error
+	// Loaded is true if Ref is an image that was loaded or built. RegistryError is then set only if the registry was
+	// reached, and has timed out or failed.
+	Loaded bool
 }
 
 // ImageResolver also tells whether a digest may be out of date. [Images] may have it.
@@ -58,7 +62,7 @@ type ImageResolver interface {
 
 // ImageTagger gives images further names. [Images] may have it.
 type ImageTagger interface {
-	// TagImage names an image so, besides. Another image that has the name loses it.
+	// TagImage names an image so, besides. Another image that has the name loses it, and stays without a tag.
 	TagImage(ctx context.Context, ref, name string) error
 }
 

@@ -14,3 +14,17 @@ func NameCheck(ctx context.Context) func(name string) error {
 	check, _ := ctx.Value(namesKey{}).(func(string) error)
 	return check
 }
+
+type sparedKey struct{}
+
+// SpareImages returns a context with which [Images.PruneImages] leaves the images that spare reports. spare gets only
+// the images that would be removed otherwise.
+func SpareImages(ctx context.Context, spare func(Image) bool) context.Context {
+	return context.WithValue(ctx, sparedKey{}, spare)
+}
+
+// Spared reports whether the function of SpareImages keeps an image.
+func Spared(ctx context.Context, i Image) bool {
+	spare, _ := ctx.Value(sparedKey{}).(func(Image) bool)
+	return spare != nil && spare(i)
+}

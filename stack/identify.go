@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/imagecheck"
 )
 
 type networkRequest = network.CreateRequest
@@ -80,7 +81,11 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 	_, digest, _ := strings.Cut(r.answer.GetRef(), "@")
 	switch {
 	case digest != "" && !p.c.KeepsImage(ctx, is, r.answer):
-		return image + "@" + digest, ""
+		if !r.warned {
+			warning, r.warned = imagecheck.StandIn(r.answer), true
+			p.images[image] = r
+		}
+		return image + "@" + digest, warning
 	case same:
 		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name)
 	case r.warned:

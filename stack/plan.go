@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/rollout"
 )
@@ -531,6 +532,10 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	}
 	if err := out.Validate(); err != nil {
 		return out, nil, v.located(err)
+	}
+	covered, _ := imagecheck.Volumes(ctx, p.c, api.ServiceSpec(out))
+	for _, w := range covered {
+		warnings = append(warnings, w.String())
 	}
 	if err := out.ValidateCanary(); v.Canary != nil && err != nil {
 		return out, nil, v.located(fmt.Errorf("%s asks for a canary, but %w", shoalPath, err))

@@ -133,6 +133,8 @@ func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, 
 	if p.Image = resp.Msg.Ref; c.KeepsImage(ctx, svc, resp.Msg) {
 		p.Image = svc.Spec.Task.Container.Image
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+prose.Short(resp.Msg.RegistryError))
+	} else if why := resp.Msg.GetRegistryError(); why != "" {
+		p.Warnings = append(p.Warnings, "The image can't be looked up, so the cluster's copy is used, which may be out of date: "+prose.Short(why))
 	}
 	return p.Image
 }

@@ -166,7 +166,7 @@ func TestSilentRegistry(t *testing.T) {
 	if r.isSilent("docker.io") {
 		t.Error("a registry that refused at once is taken for silent")
 	}
-	r.failed(registryOf("box:1"), pinTime)
+	r.failed(registryOf("box:1"), slowAnswer)
 	if !r.isSilent(registryOf("docker.io/other/box")) || r.isSilent(registryOf("r.test/box:1")) {
 		t.Errorf("silent: %v", r.silent)
 	}

@@ -36,7 +36,7 @@ func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
 
 // removeImage removes one name of an image, or all of them by its ID.
 func (s *Server) removeImage(ctx context.Context, i *nodeImage, ref string, force bool) ([]image.DeleteResponse, error) {
-	resp, err := s.c.Node.ImageRemove(ctx, connect.NewRequest(&shoalv1.ImageRemoveRequest{Image: ref, Force: force}))
+	resp, err := s.c.Node.ImageRemove(ctx, connect.NewRequest(&shoalv1.ImageRemoveRequest{Image: ref, Force: force, KeepNeeded: true}))
 	if err != nil {
 		if causeof.Error(err).Code == cause.InUse {
 			return nil, status(http.StatusConflict, "conflict: %s", message(err))
@@ -49,13 +49,13 @@ func (s *Server) removeImage(ctx context.Context, i *nodeImage, ref string, forc
 			out = append(out, image.DeleteResponse{Untagged: name})
 		}
 	}
-	if len(resp.Msg.GetRemoved()) >= len(i.refs) {
+	if len(resp.Msg.GetRemoved()) >= len(i.refs) && !resp.Msg.GetStays() {
 		out = append(out, image.DeleteResponse{Deleted: i.id})
 	}
 	return out, nil
 }
 
-// imagePrune removes the images that no container has: those without a tag, or all.
+// imagePrune removes the images that no container has and no service needs: those without a tag, or all.
 func (s *Server) imagePrune(w http.ResponseWriter, r *http.Request) error {
 	wanted, f, err := pruneFilter(r, "dangling")
 	if err != nil {

@@ -12,12 +12,11 @@ import (
 	"github.com/distribution/reference"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
 
 const (
-	// pinTime is how long a service waits for its image's digest, if its client didn't find it.
-	pinTime = 4 * time.Second
 	// slowAnswer is more than a registry that can be reached takes.
 	slowAnswer = 3 * time.Second
 	// silence is how long a registry that didn't answer isn't asked again: each service of a
@@ -25,10 +24,11 @@ const (
 	silence = 10 * time.Second
 )
 
-// registries knows which ones didn't answer.
+// registries knows which ones didn't answer, and what clients were told of them.
 type registries struct {
 	mu     sync.Mutex
-	silent map[string]time.Time // by host: until when
+	silent map[string]time.Time  // by host: until when
+	told   map[string]toldDigest // by the image with its digest
 }
 
 func registryOf(image string) string {
@@ -84,14 +84,12 @@ func (s *Server) pin(ctx context.Context, of *shoalv1.Service, t *spec.TaskSpec)
 	if strings.Contains(t.Image, "@") || t.Image == "" || t.Pull == spec.PullNever {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, pinTime)
-	defer cancel()
 	found, err := s.resolve(ctx, t.Image, t.RegistryAuth)
 	if err != nil || s.c.KeepsImage(ctx, of, found) {
 		return "image " + t.Image + " could not be accessed on a registry to record its digest. Each node will access " + t.Image + " independently, possibly leading to different nodes running different versions of the image."
 	}
 	t.Image = familiar(found.Ref) // as clients write it when they pin it themselves
-	return ""
+	return imagecheck.StandIn(found)
 }
 
 // distribution tells the digest that an image has on its registry now.
@@ -111,5 +109,6 @@ func (s *Server) distribution(w http.ResponseWriter, r *http.Request) error {
 	if !pinned {
 		return status(http.StatusNotFound, "the digest of %s is not known", name)
 	}
+	s.registries.tell(found.GetRef(), found.GetLoaded())
 	return ok(w, map[string]any{"Descriptor": map[string]any{"mediaType": "application/vnd.oci.image.index.v1+json", "digest": digest, "size": 0}, "Platforms": []any{}})
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
@@ -164,17 +165,20 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	}
 	warnings = append(warnings, fitted...)
 	sp.Task.RegistryAuth = auth(r)
+	follows := s.registries.namesTag(sp.Task.Image, false)
 	if w := s.pin(ctx, nil, &sp.Task); w != "" {
 		warnings = append(warnings, w)
 	}
 	if s.keeps(ctx) {
 		in.TaskTemplate.ContainerSpec.Image = sp.Task.Image
 		sp.Docker = docker.Posted(in)
+		docker.SetFollowsTag(&sp, follows)
 	}
 	v, err := s.c.CreateService(ctx, api.ServiceSpec(sp))
 	if err != nil {
 		return taken(err, "service", sp.Name)
 	}
+	warnings = append(warnings, volumeWarnings(ctx, s.c, v.GetSpec())...)
 	return answer(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: v.Id, Warnings: warnings})
 }
 
@@ -208,6 +212,7 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 		if req.Spec, warnings, err = s.changed(r, v); err != nil {
 			return err
 		}
+		warnings = append(warnings, volumeWarnings(ctx, s.c, req.GetSpec())...)
 	default:
 		return status(http.StatusBadRequest, "unrecognized rollback option %s", back)
 	}
@@ -248,10 +253,19 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	if a := auth(r); a != "" {
 		sp.Task.RegistryAuth = a
 	}
+	same := sp.Task.Image == was.Task.Image
+	follows := s.registries.namesTag(sp.Task.Image, same && docker.FollowsTag(was))
+	if same && follows && replacesTasks(was, sp) {
+		sp.Task.Image = repo(sp.Task.Image)
+	}
 	if sp.Task.Image != was.Task.Image {
 		w := s.pin(ctx, v, &sp.Task)
-		if w != "" && client.Pins(was.Task.Image, sp.Task.Image) { // rather than replace the tasks
-			w = "image " + sp.Task.Image + " could not be accessed on a registry to record its digest. The service keeps the digest that it has."
+		switch tag := sp.Task.Image; {
+		case !client.Pins(was.Task.Image, tag):
+		case strings.Contains(tag, "@"): // the same image, in whatever spelling
+			sp.Task.Image = was.Task.Image
+		case w != "": // rather than replace the tasks
+			w = "image " + tag + " could not be accessed on a registry to record its digest. The service keeps the digest that it has."
 			sp.Task.Image = was.Task.Image
 		}
 		if w != "" {
@@ -262,7 +276,10 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 			sp.Docker = docker.Posted(in)
 		}
 	}
-	if !s.keeps(ctx) {
+	if !replacesTasks(was, sp) {
+		follows = docker.FollowsTag(was) // the note alone must not make a new version
+	}
+	if docker.SetFollowsTag(&sp, follows); !s.keeps(ctx) {
 		sp.Docker = ""
 	}
 	return api.ServiceSpec(sp), append(warnings, fitted...), nil

@@ -74,6 +74,7 @@ type Executor struct {
 	looked map[string]*looking // by task, whose files are mounted for somebody
 
 	pulls  flights
+	silent silentRegistries
 	halves map[string]*half // of pulls that failed, by the image's name
 
 	nodes runtime.ImageNodes // where tasks' images are looked for first; nil: nowhere
@@ -150,7 +151,7 @@ func (e *Executor) conn(ctx context.Context) (*client.Client, context.Context, e
 	if fi, err := os.Stat(e.cfg.Address); err != nil || fi.Mode()&os.ModeSocket == 0 {
 		return nil, ctx, fmt.Errorf("%w: containerd is not at %s: install it (Debian: apt-get install containerd runc), or name its socket with --containerd", runtime.ErrUnavailable, e.cfg.Address)
 	}
-	c, err := client.New(e.cfg.Address, client.WithDefaultNamespace(e.cfg.Namespace), client.WithTimeout(dialTimeout))
+	c, err := connect(e.cfg.Address, client.WithDefaultNamespace(e.cfg.Namespace), client.WithTimeout(dialTimeout))
 	if err != nil {
 		return nil, ctx, fmt.Errorf("%w: containerd at %s: %w", runtime.ErrUnavailable, e.cfg.Address, err)
 	}
@@ -375,7 +376,7 @@ func (e *Executor) start(ctx context.Context, b runtime.Box) (_ int, err error) 
 	if err := e.lookAway(ctx, b.ID); err != nil {
 		return 0, err
 	}
-	img, err := e.find(ctx, c, b.Spec.Image)
+	img, err := e.imageOf(ctx, c, b.ID, b.Spec.Image)
 	if err != nil {
 		return 0, fmt.Errorf("it no longer exists: %w", err)
 	}

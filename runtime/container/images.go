@@ -22,6 +22,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/imagename"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -57,74 +58,6 @@ func digestOf(ref string) (digest.Digest, bool) {
 	return digest.Digest(d), ok
 }
 
-// Bounds on asking a registry for a digest.
-const (
-	resolveTime  = 10 * time.Second
-	resolveLocal = 2 * time.Second // when the node has an image of that name
-)
-
-// Resolve returns the image with the digest that its registry now has for it or, if the
-// registry does not know it, the managers, or else this node.
-func (e *Executor) Resolve(ctx context.Context, image, auth string) (string, error) {
-	found, err := e.ResolveImage(ctx, image, auth)
-	return found.Ref, err
-}
-
-// ResolveImage is Resolve, and implements runtime.ImageResolver.
-func (e *Executor) ResolveImage(ctx context.Context, image, auth string) (runtime.ResolvedImage, error) {
-	var none runtime.ResolvedImage
-	name, err := Normalize(image)
-	if err != nil {
-		return none, err
-	}
-	if _, ok := digestOf(name); ok {
-		return runtime.ResolvedImage{Ref: image}, nil
-	}
-	c, cctx, err := e.conn(ctx)
-	if err != nil {
-		return none, err
-	}
-	here, err := c.GetImage(cctx, name)
-	if err != nil && !errdefs.IsNotFound(err) {
-		return none, e.unavailable(err)
-	}
-	// The latest copy of the managers, of which this node may be one.
-	_, held := e.onNodes(ctx, image)
-	if held.Digest == "" && err == nil {
-		own := heldImage(here.Metadata())
-		if held.Digest = own.Digest; own.Pulled {
-			held.Pulled = own.Since
-		}
-	}
-	// A registry that can't be reached is no reason to wait for long for the digest
-	// of an image that is in the cluster.
-	limit := resolveTime
-	if held.Digest != "" {
-		limit = resolveLocal
-	}
-	rctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	got := &transfer{}
-	res, rerr := e.resolver(rctx, name, auth, got)
-	if rerr != nil {
-		return none, rerr
-	}
-	_, desc, rerr := res.Resolve(rctx, name)
-	if rerr == nil {
-		return runtime.ResolvedImage{Ref: name + "@" + desc.Digest.String()}, nil
-	}
-	rerr = explainPull(image, fmt.Errorf("%s: %w", unresolved, got.reason(rerr)))
-	switch {
-	case !held.Pulled.IsZero():
-		return runtime.ResolvedImage{Ref: name + "@" + held.Digest, Pulled: held.Pulled, RegistryError: rerr}, nil
-	case held.Digest != "":
-		return runtime.ResolvedImage{Ref: name + "@" + held.Digest}, nil
-	case held.Worker != "":
-		return none, fmt.Errorf("%w; no manager has the image either, but node %s, a worker, does: to use its image, write %s@%s", rerr, held.Worker, shown(name), held.WorkerDigest)
-	}
-	return none, rerr
-}
-
 // Prepare implements runtime.Executor.
 func (e *Executor) Prepare(ctx context.Context, t runtime.Task, progress func(string)) (s spec.TaskSpec, err error) {
 	err = e.persist(ctx, func(err error) { progress(err.Error() + ": waiting for it") }, func() error {
@@ -140,17 +73,17 @@ func (e *Executor) prepare(ctx context.Context, t runtime.Task, progress func(st
 	if err != nil {
 		return s, err
 	}
-	img, err := e.find(cctx, c, s.Image)
+	img, err := e.imageOf(cctx, c, t.ID, s.Image)
 	switch {
 	case err != nil && !errdefs.IsNotFound(err):
 		return s, err
 	case err != nil && s.Pull == spec.PullNever:
-		return s, cause.Errorf(cause.NoImage, "node %[2]s doesn't have image %[1]s, and --pull never forbids pulling it: load it there with 'shoal image load'", shown(s.Image), e.cfg.Node)
+		return s, cause.Errorf(cause.NoImage, "node %[2]s doesn't have image %[1]s, and --pull never forbids pulling it: load it there with 'shoal image load'%[3]s", shown(s.Image), e.cfg.Node, pinnedTo(s.Image))
 	case err != nil, s.Pull == spec.PullAlways:
 		if err := e.pull(ctx, pulling{image: s.Image, auth: s.RegistryAuth, by: "task", onlyNewest: s.Pull == spec.PullAlways}, progress); err != nil {
-			return s, cause.Errorf(cause.NoImage, "node %s: %w", e.cfg.Node, err)
+			return s, cause.Errorf(cause.NoImage, "node %s: %w%s", e.cfg.Node, err, pinnedTo(s.Image))
 		}
-		if img, err = e.find(cctx, c, s.Image); err != nil {
+		if img, err = e.imageOf(cctx, c, t.ID, s.Image); err != nil {
 			return s, cause.Errorf(cause.NoImage, "node %s: %w", e.cfg.Node, err)
 		}
 	}
@@ -167,6 +100,14 @@ func (e *Executor) prepare(ctx context.Context, t runtime.Task, progress func(st
 		s.Entrypoint = nil
 	}
 	return s, nil
+}
+
+// pinnedTo ends the error that an image is missing. The node may have another image under the tag.
+func pinnedTo(image string) string {
+	if d, pinned := digestOf(image); pinned && !strings.Contains(shown(image), "@") {
+		return fmt.Sprintf(" (the task needs digest %s)", d)
+	}
+	return ""
 }
 
 // initWord tells this program to be an init (see Dispatch).
@@ -370,22 +311,27 @@ func (e *Executor) Images(ctx context.Context) ([]runtime.Image, error) {
 	}
 	var out []runtime.Image
 	for _, i := range all {
-		img := runtime.Image{Name: Familiar(i.Name()), Ref: i.Name(), Digest: i.Target().Digest.String(), Created: i.Metadata().CreatedAt, InUse: using[i.Target().Digest.String()]}
-		if n, err := i.Usage(ctx, client.WithSnapshotUsage()); err == nil {
-			img.Size = n
-		} else if n, err := i.Size(ctx); err == nil {
-			img.Size = n
-		} else {
-			img.Damaged = true
-		}
-		if s, err := i.Spec(ctx); err == nil {
-			img.Created, img.Labels = *cmp.Or(s.Created, &img.Created), s.Config.Labels
-		}
-		img.Parent = i.Labels()[labelParent]
-		out = append(out, img)
+		out = append(out, describe(ctx, i, using))
 	}
 	slices.SortFunc(out, func(a, b runtime.Image) int { return strings.Compare(a.Ref, b.Ref) })
 	return out, nil
+}
+
+// describe returns an image for lists. using is the result of imagesInUse.
+func describe(ctx context.Context, i client.Image, using map[string][]string) runtime.Image {
+	img := runtime.Image{Name: Familiar(i.Name()), Ref: i.Name(), Digest: i.Target().Digest.String(), Created: i.Metadata().CreatedAt}
+	if n, err := i.Usage(ctx, client.WithSnapshotUsage()); err == nil {
+		img.Size = n
+	} else if n, err := i.Size(ctx); err == nil {
+		img.Size = n
+	} else {
+		img.Damaged = true
+	}
+	if s, err := i.Spec(ctx); err == nil {
+		img.Created, img.Labels = *cmp.Or(s.Created, &img.Created), s.Config.Labels
+	}
+	img.InUse, img.Parent = using[img.Digest], i.Labels()[labelParent]
+	return img
 }
 
 // imagesInUse are the digests of images of containers, with the tasks' names.
@@ -411,28 +357,12 @@ func (e *Executor) RemoveImage(ctx context.Context, ref string, force bool) ([]s
 	if err != nil {
 		return nil, err
 	}
-	name, _ := Normalize(ref)
-	hit := slices.DeleteFunc(slices.Clone(all), func(i runtime.Image) bool { return i.Ref != name && i.Name != ref })
-	if len(hit) == 0 {
-		short := strings.TrimPrefix(ref, "sha256:")
-		hit = slices.DeleteFunc(all, func(i runtime.Image) bool {
-			return len(short) < 4 || !strings.HasPrefix(strings.TrimPrefix(i.Digest, "sha256:"), short)
-		})
-		for _, i := range hit {
-			if i.Digest != hit[0].Digest {
-				return nil, fmt.Errorf("image %q is ambiguous: more than one digest begins with it", ref)
-			}
-		}
+	hit, last, err := imagename.Select(all, ref)
+	if err != nil {
+		return nil, err
 	}
-	if len(hit) == 0 {
-		return nil, fmt.Errorf("%w: %s", runtime.ErrNoImage, ref)
-	}
-	// Another name keeps the content of one that is used.
-	last := !slices.ContainsFunc(all, func(i runtime.Image) bool {
-		return i.Digest == hit[0].Digest && !slices.ContainsFunc(hit, func(h runtime.Image) bool { return h.Ref == i.Ref })
-	})
-	if last && len(hit[0].InUse) > 0 && !force {
-		return nil, cause.Errorf(cause.InUse, "image %s is used by task %s: remove that first, or use --force", ref, strings.Join(hit[0].InUse, ", "))
+	if last && len(hit[0].InUse) > 0 && !force { // another name keeps the content of one that is used
+		return nil, imagename.InUse(ref, hit[0])
 	}
 	c, ctx, err := e.conn(ctx)
 	if err != nil {
@@ -469,20 +399,24 @@ func (e *Executor) PruneImages(ctx context.Context, all bool, unused time.Durati
 			continue
 		}
 		m, err := c.ImageService().Get(ctx, i.Ref)
-		if err != nil {
+		if err != nil || m.Target.Digest.String() != i.Digest {
 			continue
 		}
-		if onlyTasks && m.Labels[labelBy] != "task" {
+		if onlyTasks && m.Labels[labelBy] != "task" && m.Labels[labelUntagged] == "" {
 			continue
 		}
 		at := m.UpdatedAt
 		if n, err := strconv.ParseInt(m.Labels[labelUsed], 10, 64); err == nil && time.Unix(n, 0).Before(at) {
 			at = time.Unix(n, 0)
 		}
-		if unused > 0 && time.Since(at) < unused {
+		if unused > 0 && time.Since(at) < unused || runtime.Spared(ctx, i) {
 			continue
 		}
-		if err := c.ImageService().Delete(ctx, i.Ref, images.SynchronousDelete()); err != nil && !errdefs.IsNotFound(err) {
+		err = c.ImageService().Delete(ctx, i.Ref, images.SynchronousDelete(), images.DeleteTarget(&m.Target))
+		if errdefs.IsNotFound(err) { // or another image has taken the name
+			continue
+		}
+		if err != nil {
 			return gone, bytes, e.unavailable(err)
 		}
 		gone, bytes = append(gone, i.Ref), bytes+i.Size
@@ -553,15 +487,19 @@ func (e *Executor) Load(ctx context.Context, r io.Reader, name string) (_ []stri
 	if len(imgs) == 0 {
 		return nil, fmt.Errorf("the archive holds no image for this node's platform %s", Platform())
 	}
+	// The names come last, so that an image that can't be unpacked takes none from another.
+	for _, m := range imgs {
+		if err := client.NewImage(c, m).Unpack(ctx, e.cfg.Snapshotter); err != nil {
+			return nil, fmt.Errorf("image %s: %w", Familiar(m.Name), platformError(err))
+		}
+	}
 	var out []string
 	for _, m := range imgs {
-		img := client.NewImage(c, m)
-		if err := img.Unpack(ctx, e.cfg.Snapshotter); err != nil {
-			err = platformError(err)
-			for _, m := range imgs {
-				_ = c.ImageService().Delete(ctx, m.Name, images.SynchronousDelete())
-			}
-			return nil, fmt.Errorf("image %s: %w", Familiar(m.Name), err)
+		if _, err = c.ImageService().Update(ctx, m, "target", "labels"); errdefs.IsNotFound(err) {
+			_, err = c.ImageService().Create(ctx, m)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("image %s: %w", Familiar(m.Name), e.unavailable(err))
 		}
 		out = append(out, Familiar(m.Name))
 	}
@@ -590,10 +528,8 @@ func (e *Executor) Save(ctx context.Context, refs []string, w io.Writer) error {
 
 // InspectImage returns an image's own configuration, as it is.
 func (e *Executor) InspectImage(ctx context.Context, ref string) (runtime.Image, json.RawMessage, error) {
-	all, err := e.Images(ctx)
-	if err != nil {
-		return runtime.Image{}, nil, err
-	}
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
+	defer cancel()
 	c, ctx, err := e.conn(ctx)
 	if err != nil {
 		return runtime.Image{}, nil, err
@@ -613,12 +549,11 @@ func (e *Executor) InspectImage(ctx context.Context, ref string) (runtime.Image,
 	if err != nil {
 		return runtime.Image{}, nil, err
 	}
-	for _, i := range all {
-		if i.Ref == img.Name() {
-			return i, b, nil
-		}
+	using, err := e.imagesInUse(ctx, c)
+	if err != nil {
+		return runtime.Image{}, nil, err
 	}
-	return runtime.Image{Name: Familiar(img.Name()), Ref: img.Name(), Digest: img.Target().Digest.String()}, b, nil
+	return describe(ctx, img, using), b, nil
 }
 
 var _ runtime.Images = (*Executor)(nil)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/errdefs"
 
 	"github.com/shoalnet/shoal/runtime"
 )
@@ -14,17 +13,13 @@ import (
 // refusedName is the error of a runtime.NameCheck.
 type refusedName struct{ error }
 
-// importChecked imports an archive. With a runtime.NameCheck, no image gets its name before all names have passed.
+// importChecked stores the content of an archive, and returns its images without giving them their names. It fails if a
+// name doesn't pass the runtime.NameCheck.
 func (e *Executor) importChecked(
 	ctx context.Context, c *client.Client, r io.Reader, opts ...client.ImportOpt,
 ) ([]images.Image, error) {
-	check := runtime.NameCheck(ctx)
-	if check == nil {
-		return c.Import(ctx, r, opts...)
-	}
-	store := c.ImageService()
 	dry, err := client.New("", client.WithDefaultNamespace(e.cfg.Namespace), client.WithServices(
-		client.WithImageStore(unwritten{store}), client.WithContentStore(c.ContentStore()),
+		client.WithImageStore(unwritten{c.ImageService()}), client.WithContentStore(c.ContentStore()),
 		client.WithLeasesService(c.LeasesService())))
 	if err != nil {
 		return nil, err
@@ -33,17 +28,11 @@ func (e *Executor) importChecked(
 	if err != nil {
 		return nil, err
 	}
-	for _, img := range imgs {
-		if err := check(img.Name); err != nil {
-			return nil, refusedName{err}
-		}
-	}
-	for i, img := range imgs {
-		if imgs[i], err = store.Update(ctx, img, "target", "labels"); errdefs.IsNotFound(err) {
-			imgs[i], err = store.Create(ctx, img)
-		}
-		if err != nil {
-			return nil, err
+	if check := runtime.NameCheck(ctx); check != nil {
+		for _, img := range imgs {
+			if err := check(img.Name); err != nil {
+				return nil, refusedName{err}
+			}
 		}
 	}
 	return imgs, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/shoalnet/shoal/internal/imagename"
 	"github.com/shoalnet/shoal/runtime"
 )
 
@@ -36,9 +37,15 @@ func (e *Executor) HeldImages(ctx context.Context) ([]runtime.HeldImage, error) 
 	return out, nil
 }
 
+// labelCopied is "true" on an image that a task got from other nodes. It may be in no registry.
+const labelCopied = "net.shoal.copied"
+
 func heldImage(i images.Image) runtime.HeldImage {
 	by := i.Labels[labelBy]
 	h := runtime.HeldImage{Name: i.Name, Digest: i.Target.Digest.String(), Since: i.CreatedAt, Pulled: by == "user" || by == "task"}
+	if i.Labels[labelCopied] != "" && !imagename.IsTag(i.Name) { // a copied tag is as old as a pulled one may be
+		h.Pulled = false
+	}
 	if ms, err := strconv.ParseInt(i.Labels[labelSince], 10, 64); err == nil {
 		h.Since = time.UnixMilli(ms)
 	}

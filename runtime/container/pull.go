@@ -271,7 +271,11 @@ func (e *Executor) pullOnce(ctx context.Context, q pulling, got *transfer, tell 
 	layers := e.follow(c, got, q.layer)
 	err = telling(ctx, got, func(s string) { tell(s); layers.tell(ctx) }, func() error {
 		return e.fetch(ctx, c, res, q, got, func(r remotes.Resolver) error {
-			return e.pullAs(ctx, c, q.name, r, e.imageLabels(q.by, q.auth != ""), client.WithImageHandler(layers))
+			labels := e.imageLabels(q.by, q.auth != "")
+			if _, copied := r.(stored); copied {
+				labels[labelCopied] = "true"
+			}
+			return e.pullAs(ctx, c, q.name, r, labels, client.WithImageHandler(layers))
 		})
 	})
 	if err == nil {
@@ -432,7 +436,7 @@ func explainPull(image string, err error) error {
 		return fmt.Errorf("image %s: registry %s refused it without a valid login: run 'shoal login %s' and give --with-registry-auth", image, host, host)
 	case notThere(err):
 		return fmt.Errorf("image %s is not in registry %s: check its name and tag, or load it with 'shoal image load --all-nodes'", image, host)
-	case errors.Is(err, errStalled), errors.Is(err, context.DeadlineExceeded), says(err, "timeout awaiting response headers", "TLS handshake timeout", "i/o timeout"):
+	case errors.Is(err, errStalled), errors.Is(err, errUnreached), errors.Is(err, context.DeadlineExceeded), says(err, "timeout awaiting response headers", "TLS handshake timeout", "i/o timeout"):
 		return fmt.Errorf("image %s: registry %s timed out: check that it runs and that this node can reach it: %w", image, host, err)
 	case says(err, untrusted...):
 		return fmt.Errorf("image %s: registry %s has no certificate that this node trusts: put its CA below the agent's --registry-config, as %s/ca.crt, or give the agent --insecure-registry %s: %w", image, host, host, host, err)

@@ -165,9 +165,7 @@ func (e *Executor) hosts(ctx context.Context, name, auth string, got *transfer) 
 			t.ResponseHeaderTimeout, t.TLSHandshakeTimeout = stall, min(stall, 30*time.Second)
 			dial := t.DialContext
 			t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				ctx, cancel := context.WithTimeout(ctx, stall)
-				defer cancel()
-				return dial(ctx, network, addr)
+				return got.dial(ctx, stall, func(ctx context.Context) (net.Conn, error) { return dial(ctx, network, addr) })
 			}
 			c.Transport = watched{t, stall, got}
 			if insecure {

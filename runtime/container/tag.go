@@ -30,9 +30,9 @@ func (e *Executor) TagImage(ctx context.Context, ref, name string) error {
 	if i.Name == to {
 		return nil
 	}
-	i.Name = to
-	parent := i.Labels[labelParent]
-	if i.Labels = e.imageLabels("tag", i.Labels[labelLogin] != ""); parent != "" {
+	if parent := i.Labels[labelParent]; to == untagged(i).Name {
+		i = untagged(i)
+	} else if i.Name, i.Labels = to, e.imageLabels("tag", i.Labels[labelLogin] != ""); parent != "" {
 		i.Labels[labelParent] = parent
 	}
 	_, err = c.ImageService().Create(ctx, i)

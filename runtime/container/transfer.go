@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"os"
 	"path"
 	"strconv"
 	"strings"
@@ -19,7 +21,11 @@ import (
 // transfer is what one pull knows of the registries that it asks. The zero value is
 // ready for use.
 type transfer struct {
-	open atomic.Int64 // answers that are yet to end
+	reachTime time.Duration // how long a host may take to accept a connection; 0: as long as it may stall
+
+	open     atomic.Int64 // answers that are yet to end
+	reached  atomic.Bool  // a host has accepted a connection
+	answered atomic.Bool  // a host has begun an answer
 
 	mu     sync.Mutex
 	parts  map[string]part      // of the image, by digest
@@ -232,6 +238,26 @@ func (b *chosenBody) Close() error {
 // errStalled ends a pull from a registry that sends nothing.
 var errStalled = errors.New("the registry stopped sending")
 
+// errUnreached is not a timeout to the library, which would try the connection again.
+var errUnreached = errors.New("it accepts no connection")
+
+// dial connects to a host within stall, or within reachTime until a host was reached.
+func (t *transfer) dial(ctx context.Context, stall time.Duration, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
+	hurried := t.reachTime > 0 && !t.reached.Load()
+	if hurried {
+		stall = min(stall, t.reachTime)
+	}
+	ctx, cancel := context.WithTimeout(ctx, stall)
+	defer cancel()
+	c, err := dial(ctx)
+	if err == nil {
+		t.reached.Store(true)
+	} else if hurried && os.IsTimeout(err) {
+		err = fmt.Errorf("%w within %s", errUnreached, stall)
+	}
+	return c, err
+}
+
 // watched gives up an answer that stops in the middle, and counts.
 type watched struct {
 	http.RoundTripper
@@ -246,6 +272,7 @@ func (w watched) RoundTrip(r *http.Request) (*http.Response, error) {
 		cancel()
 		return nil, err
 	}
+	w.got.answered.Store(true)
 	b := &watchedBody{ReadCloser: resp.Body, watched: w}
 	if r.Method == http.MethodGet && resp.StatusCode/100 == 2 {
 		b.digest = path.Base(asked(r).URL.Path)

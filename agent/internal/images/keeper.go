@@ -2,15 +2,15 @@ package images
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime"
 )
@@ -20,18 +20,14 @@ const (
 	imagesEvery     = 10 * time.Minute // between looks for images that nobody uses
 )
 
-// Managers is the call that a Keeper makes to the leader.
-type Managers interface {
-	FindImage(context.Context, *connect.Request[shoalv1.FindImageRequest]) (
-		*connect.Response[shoalv1.FindImageResponse], error)
-}
-
 // Config is what a Keeper needs of its node.
 type Config struct {
 	Node     string         // ID
 	Store    runtime.Images // nil: the node runs no containers
 	TTL      time.Duration  // how long an unused image stays; 0: for ever
-	Managers Managers
+	Managers shoalv1connect.ControlClient
+	Manager  func() *control.Manager                     // returns the node's own manager, or nil
+	Solo     func() bool                                 // reports whether the node is on its own, and so has no services
 	Dial     func(node string) shoalv1connect.NodeClient // returns a client of another node, by its ID
 	Changed  func()                                      // is called when the managers should get a report
 	Log      *slog.Logger
@@ -39,6 +35,8 @@ type Config struct {
 
 // Keeper watches what runs containers, and removes images that nobody uses.
 type Keeper struct {
+	Remover *Remover
+
 	cfg   Config
 	ended atomic.Bool // the context of Run has ended
 
@@ -49,10 +47,17 @@ type Keeper struct {
 	held []*shoalv1.HeldImage // the latest first
 	sum  uint64               // of held; 0: there are none
 	told uint64               // sum of the list that the leader has
+
+	needed   Needs // of a node with more images than it reports
+	neededAt time.Time
 }
 
 // New returns the Keeper of a node.
-func New(cfg Config) *Keeper { return &Keeper{cfg: cfg} }
+func New(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg}
+	k.Remover = &Remover{Store: cfg.Store, Needs: k.Needs}
+	return k
+}
 
 // state is what the managers are told.
 func (k *Keeper) state() (ok bool, why string) {
@@ -97,12 +102,12 @@ func (k *Keeper) Run(ctx context.Context) {
 			continue
 		}
 		next = time.Now().Add(every)
-		gone, bytes, err := k.cfg.Store.PruneImages(ctx, true, k.cfg.TTL, true)
-		if err != nil {
+		done, err := k.Remover.Prune(ctx, true, k.cfg.TTL, true)
+		if err != nil && !errors.Is(err, errNoManager) {
 			k.cfg.Log.Warn("can't remove unused images", "error", err)
 		}
-		if len(gone) > 0 {
-			k.cfg.Log.Info("removed unused images", "images", gone, "unused_for", k.cfg.TTL, "bytes", bytes)
+		if len(done.Gone) > 0 {
+			k.cfg.Log.Info("removed unused images", "images", done.Gone, "unused_for", k.cfg.TTL, "bytes", done.Bytes)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/runtime"
 )
 
-// maxReported is how many images the managers are told of; of more, the latest.
+// maxReported is how many images the managers are told of; of more, those that services need and the latest.
 const maxReported = 512
 
 // lookAtImages notes which images this node has, for its reports.
@@ -26,14 +26,45 @@ func (k *Keeper) lookAtImages(ctx context.Context) {
 	if err != nil {
 		return // containerd is away, of which others tell; it has the images still
 	}
-	if k.hold(all) {
+	if k.hold(all, k.neededOf(ctx, all)) {
 		k.cfg.Changed()
 	}
 }
 
+// neededEvery is how often a node with too many images asks which ones to report first.
+const neededEvery = 30 * time.Second
+
+// neededOf returns which images services needed a moment ago, if the node has more than it reports. Other nodes can
+// copy only the reported ones.
+func (k *Keeper) neededOf(ctx context.Context, all []runtime.HeldImage) Needs {
+	if len(all) <= maxReported {
+		return nil
+	}
+	k.mu.Lock()
+	needed, at := k.needed, k.neededAt
+	k.mu.Unlock()
+	if time.Since(at) < neededEvery {
+		return needed
+	}
+	var keys []string
+	for _, i := range all {
+		keys = append(keys, i.Name, i.Digest)
+	}
+	if now, err := k.Needs(ctx, keys); err == nil {
+		needed = now
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.needed, k.neededAt = needed, time.Now()
+	return needed
+}
+
 // hold takes the node's images, and tells whether they are others than before.
-func (k *Keeper) hold(all []runtime.HeldImage) bool {
-	slices.SortFunc(all, func(a, b runtime.HeldImage) int { return cmp.Or(b.Since.Compare(a.Since), cmp.Compare(a.Name, b.Name)) })
+func (k *Keeper) hold(all []runtime.HeldImage, needed Needs) bool {
+	rank := func(i runtime.HeldImage) int { return min(len(needed[i.Name])+len(needed[i.Digest]), 1) }
+	slices.SortFunc(all, func(a, b runtime.HeldImage) int {
+		return cmp.Or(rank(b)-rank(a), b.Since.Compare(a.Since), cmp.Compare(a.Name, b.Name))
+	})
 	var list []*shoalv1.HeldImage
 	h := fnv.New64a()
 	for _, i := range all[:min(len(all), maxReported)] {

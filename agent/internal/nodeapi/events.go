@@ -56,7 +56,7 @@ func (a *Server) recordImages(ctx context.Context, action string, names ...strin
 }
 
 // recordRemoval adds the events of removed references. before are the images of before the removal.
-func (a *Server) recordRemoval(before []runtime.Image, gone []string) {
+func (a *Server) recordRemoval(before []runtime.Image, gone []string, stays bool) {
 	digests, left := map[string]string{}, map[string]int{}
 	for _, i := range before {
 		digests[i.Ref] = i.Digest
@@ -65,7 +65,7 @@ func (a *Server) recordRemoval(before []runtime.Image, gone []string) {
 	for _, ref := range gone {
 		if d := digests[ref]; d != "" {
 			a.cfg.Journal.Record("image", "untag", d, "name", d)
-			if left[d]--; left[d] == 0 {
+			if left[d]--; left[d] == 0 && !stays {
 				a.cfg.Journal.Record("image", "delete", d, "name", d)
 			}
 		}

@@ -1,6 +1,7 @@
 package nodeapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -184,41 +185,42 @@ func (a *Server) ImageResolve(ctx context.Context, req *connect.Request[shoalv1.
 	if err != nil {
 		return nil, imageError(err)
 	}
-	resp := &shoalv1.ImageResolveResponse{Ref: found.Ref}
+	resp := &shoalv1.ImageResolveResponse{Ref: found.Ref, Loaded: found.Loaded}
 	if found.RegistryError != nil {
-		resp.PulledMs, resp.RegistryError = found.Pulled.UnixMilli(), found.RegistryError.Error()
+		resp.RegistryError = found.RegistryError.Error()
+	}
+	if !found.Pulled.IsZero() {
+		resp.PulledMs = found.Pulled.UnixMilli()
 	}
 	return connect.NewResponse(resp), nil
 }
 
 // ImageRemove takes an image away.
 func (a *Server) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.ImageRemoveRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
-	s, err := a.imageStore()
-	if err != nil {
-		return nil, err
-	}
-	before, _ := s.Images(ctx) // RemoveImage meets the same error
-	gone, err := s.RemoveImage(ctx, req.Msg.Image, req.Msg.Force)
-	a.recordRemoval(before, gone)
-	if err != nil {
-		return nil, imageError(err)
-	}
-	return connect.NewResponse(&shoalv1.ImageRemoveResponse{Removed: gone}), nil
+	return a.remove(ctx, func(r *images.Remover) (images.Removal, error) { return r.Remove(ctx, req.Msg) })
 }
 
-// ImagePrune removes images that no task uses.
+// ImagePrune removes images that no task uses, and that no service needs.
 func (a *Server) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.ImagePruneRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
+	unused := time.Duration(max(req.Msg.GetUnusedMs(), 0)) * time.Millisecond
+	return a.remove(ctx, func(r *images.Remover) (images.Removal, error) { return r.Prune(ctx, req.Msg.GetAll(), unused, false) })
+}
+
+// remove makes a removal, and tells the journal and the leader of it.
+func (a *Server) remove(
+	ctx context.Context, do func(*images.Remover) (images.Removal, error),
+) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
 	}
-	before, _ := s.Images(ctx) // PruneImages meets the same error
-	gone, n, err := s.PruneImages(ctx, req.Msg.All, time.Duration(max(req.Msg.UnusedMs, 0))*time.Millisecond, false)
-	a.recordRemoval(before, gone)
-	if err != nil {
+	before, _ := s.Images(ctx) // the removal meets the same error
+	done, err := do(cmp.Or(a.cfg.Remover, &images.Remover{Store: s}))
+	if a.recordRemoval(before, done.Gone, done.Stays); err != nil {
 		return nil, imageError(err)
 	}
-	return connect.NewResponse(&shoalv1.ImageRemoveResponse{Removed: gone, Bytes: n}), nil
+	a.cfg.TellImages(ctx)
+	return connect.NewResponse(&shoalv1.ImageRemoveResponse{Removed: done.Gone, Bytes: done.Bytes, Stays: done.Stays, Notes: done.Notes}), nil
 }
 
 // ImageInspect shows an image's own configuration.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/mover"
@@ -52,6 +53,7 @@ type Config struct {
 
 	Images     runtime.Images        // nil: the node runs no containers
 	TellImages func(context.Context) // waits until the leader knows the node's images
+	Remover    *images.Remover       // of Images; nil: the node is in no cluster
 	Volumes    *volume.Store         // may be nil
 	Mover      *mover.Mover
 

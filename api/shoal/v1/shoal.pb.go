@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259, 0}
 }
 
 type Network struct {
@@ -13840,6 +13840,276 @@ func (x *CheckEndpointsResponse) GetWrong() []uint32 {
 	return nil
 }
 
+// ImageNeed says that a service can still need an image.
+type ImageNeed struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Key     string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`         // the digest that the service is pinned to, or else the image's whole name
+	Service string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // name
+	Use     string                 `protobuf:"bytes,3,opt,name=use,proto3" json:"use,omitempty"`         // current, canary, previous, or task
+	// The other fields are set only by ListImageNeeds.
+	Image         string   `protobuf:"bytes,4,opt,name=image,proto3" json:"image,omitempty"`    // as in the service's spec
+	Nodes         []string `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`    // IDs of the nodes that have it, as far as this leader has heard
+	Pulled        bool     `protobuf:"varint,6,opt,name=pulled,proto3" json:"pulled,omitempty"` // a node got it from a registry
+	Left          bool     `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`     // a node had it that is no longer in the cluster
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageNeed) Reset() {
+	*x = ImageNeed{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageNeed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageNeed) ProtoMessage() {}
+
+func (x *ImageNeed) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
+func (*ImageNeed) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+}
+
+func (x *ImageNeed) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ImageNeed) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ImageNeed) GetUse() string {
+	if x != nil {
+		return x.Use
+	}
+	return ""
+}
+
+func (x *ImageNeed) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *ImageNeed) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ImageNeed) GetPulled() bool {
+	if x != nil {
+		return x.Pulled
+	}
+	return false
+}
+
+func (x *ImageNeed) GetLeft() bool {
+	if x != nil {
+		return x.Left
+	}
+	return false
+}
+
+type CheckImagesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
+	Keys          []string               `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"` // digests and whole names of its images
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckImagesRequest) Reset() {
+	*x = CheckImagesRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckImagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckImagesRequest) ProtoMessage() {}
+
+func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
+func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+}
+
+func (x *CheckImagesRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *CheckImagesRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+type CheckImagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Needs         []*ImageNeed           `protobuf:"bytes,1,rep,name=needs,proto3" json:"needs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckImagesResponse) Reset() {
+	*x = CheckImagesResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckImagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckImagesResponse) ProtoMessage() {}
+
+func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
+func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+}
+
+func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
+	if x != nil {
+		return x.Needs
+	}
+	return nil
+}
+
+type ListImageNeedsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListImageNeedsRequest) Reset() {
+	*x = ListImageNeedsRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListImageNeedsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListImageNeedsRequest) ProtoMessage() {}
+
+func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
+func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+}
+
+type ListImageNeedsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Needs         []*ImageNeed           `protobuf:"bytes,1,rep,name=needs,proto3" json:"needs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListImageNeedsResponse) Reset() {
+	*x = ListImageNeedsResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListImageNeedsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListImageNeedsResponse) ProtoMessage() {}
+
+func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
+func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+}
+
+func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
+	if x != nil {
+		return x.Needs
+	}
+	return nil
+}
+
 type FindImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
@@ -13852,7 +14122,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13864,7 +14134,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13877,7 +14147,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -13916,7 +14186,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13928,7 +14198,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13941,7 +14211,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -14007,7 +14277,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14019,7 +14289,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14032,7 +14302,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -14143,7 +14413,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14155,7 +14425,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14168,7 +14438,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -14296,7 +14566,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14308,7 +14578,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14321,7 +14591,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -14383,7 +14653,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14395,7 +14665,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14408,7 +14678,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -14439,7 +14709,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14451,7 +14721,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14464,7 +14734,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -14522,7 +14792,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14534,7 +14804,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14547,7 +14817,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -14594,7 +14864,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14606,7 +14876,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14619,7 +14889,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -14645,7 +14915,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14657,7 +14927,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14670,7 +14940,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -14744,7 +15014,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14756,7 +15026,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14769,7 +15039,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -14830,7 +15100,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14842,7 +15112,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14855,7 +15125,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -14874,7 +15144,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14886,7 +15156,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14899,7 +15169,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -14918,7 +15188,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14930,7 +15200,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14943,7 +15213,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -14965,7 +15235,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14977,7 +15247,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14990,7 +15260,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -15022,7 +15292,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15034,7 +15304,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15047,7 +15317,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 type FlowsResponse struct {
@@ -15060,7 +15330,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15072,7 +15342,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15085,7 +15355,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -15118,7 +15388,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15130,7 +15400,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15143,7 +15413,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -15216,7 +15486,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15228,7 +15498,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15241,7 +15511,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -15331,7 +15601,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15343,7 +15613,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15356,7 +15626,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -15382,7 +15652,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15394,7 +15664,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15407,7 +15677,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -15431,7 +15701,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15443,7 +15713,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15456,7 +15726,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -15517,7 +15787,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15529,7 +15799,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15542,7 +15812,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -15658,7 +15928,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15670,7 +15940,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15683,7 +15953,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 type TasksResponse struct {
@@ -15695,7 +15965,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15707,7 +15977,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15720,7 +15990,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -15740,7 +16010,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15752,7 +16022,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15765,7 +16035,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -15793,7 +16063,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15805,7 +16075,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15818,7 +16088,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -15870,7 +16140,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15882,7 +16152,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15895,7 +16165,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -16019,7 +16289,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16031,7 +16301,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16044,7 +16314,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -16062,7 +16332,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16074,7 +16344,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16087,7 +16357,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 type RegistryLoginRequest struct {
@@ -16099,7 +16369,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16111,7 +16381,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16124,7 +16394,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -16142,7 +16412,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16154,7 +16424,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16167,7 +16437,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 type VolumeKeepRequest struct {
@@ -16179,7 +16449,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16191,7 +16461,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16204,7 +16474,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -16222,7 +16492,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16234,7 +16504,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16247,7 +16517,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 type StatsRequest struct {
@@ -16260,7 +16530,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16272,7 +16542,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16285,7 +16555,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -16314,7 +16584,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16326,7 +16596,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16339,7 +16609,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -16379,7 +16649,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16391,7 +16661,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16404,7 +16674,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -16425,7 +16695,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16437,7 +16707,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16450,7 +16720,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -16490,7 +16760,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16502,7 +16772,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16515,7 +16785,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -16614,7 +16884,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16626,7 +16896,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16639,7 +16909,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -16664,7 +16934,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16676,7 +16946,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16689,7 +16959,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 type ExecResponse struct {
@@ -16706,7 +16976,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16718,7 +16988,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16731,7 +17001,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -16803,7 +17073,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16815,7 +17085,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16828,7 +17098,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -16881,7 +17151,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16893,7 +17163,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16906,7 +17176,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -16970,7 +17240,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16982,7 +17252,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16995,7 +17265,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *CopySource) GetPath() string {
@@ -17033,7 +17303,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17045,7 +17315,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17058,7 +17328,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -17133,7 +17403,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17145,7 +17415,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17158,7 +17428,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -17252,7 +17522,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17264,7 +17534,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17277,7 +17547,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -17319,7 +17589,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17331,7 +17601,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17344,7 +17614,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -17372,7 +17642,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17384,7 +17654,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17397,7 +17667,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -17429,7 +17699,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17441,7 +17711,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17454,7 +17724,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 type PauseRequest struct {
@@ -17467,7 +17737,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17479,7 +17749,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17492,7 +17762,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -17517,7 +17787,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17529,7 +17799,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17542,7 +17812,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 type LimitRequest struct {
@@ -17555,7 +17825,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17567,7 +17837,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17580,7 +17850,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -17605,7 +17875,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17617,7 +17887,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17630,7 +17900,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 type ChangesRequest struct {
@@ -17642,7 +17912,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17654,7 +17924,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17667,7 +17937,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -17686,7 +17956,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17698,7 +17968,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17711,7 +17981,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -17730,7 +18000,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17742,7 +18012,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17755,7 +18025,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -17774,7 +18044,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17786,7 +18056,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17799,7 +18069,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -17823,7 +18093,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17835,7 +18105,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17848,7 +18118,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -17902,7 +18172,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17914,7 +18184,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17927,7 +18197,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -17947,7 +18217,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17959,7 +18229,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17972,7 +18242,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -17998,7 +18268,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18010,7 +18280,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18023,7 +18293,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -18042,7 +18312,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18054,7 +18324,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18067,7 +18337,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -18086,7 +18356,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18098,7 +18368,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18111,7 +18381,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -18129,7 +18399,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18141,7 +18411,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18154,7 +18424,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 type SaveSnapshotResponse struct {
@@ -18166,7 +18436,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18178,7 +18448,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18191,7 +18461,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -18218,7 +18488,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18230,7 +18500,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18243,7 +18513,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *Image) GetName() string {
@@ -18317,7 +18587,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18329,7 +18599,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18342,7 +18612,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 type ImageListResponse struct {
@@ -18355,7 +18625,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18367,7 +18637,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18380,7 +18650,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -18408,7 +18678,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18420,7 +18690,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18433,7 +18703,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -18470,7 +18740,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18482,7 +18752,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18495,7 +18765,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -18546,7 +18816,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18558,7 +18828,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18571,7 +18841,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -18612,7 +18882,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18624,7 +18894,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18637,7 +18907,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -18665,7 +18935,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18677,7 +18947,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18690,7 +18960,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -18724,7 +18994,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18736,7 +19006,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18749,7 +19019,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -18772,14 +19042,15 @@ type ImageResolveResponse struct {
 	// Set if the registry gave no digest, and ref is what it gave for an earlier pull: the time of that pull,
 	// and the registry's error.
 	PulledMs      int64  `protobuf:"varint,2,opt,name=pulled_ms,json=pulledMs,proto3" json:"pulled_ms,omitempty"`
-	RegistryError string `protobuf:"bytes,3,opt,name=registry_error,json=registryError,proto3" json:"registry_error,omitempty"`
+	RegistryError string `protobuf:"bytes,3,opt,name=registry_error,json=registryError,proto3" json:"registry_error,omitempty"` // also set if ref is a loaded image, and the registry has timed out or failed
+	Loaded        bool   `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`                                   // ref is an image that was loaded or built, and not the registry's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18791,7 +19062,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18804,7 +19075,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -18828,17 +19099,25 @@ func (x *ImageResolveResponse) GetRegistryError() string {
 	return ""
 }
 
+func (x *ImageResolveResponse) GetLoaded() bool {
+	if x != nil {
+		return x.Loaded
+	}
+	return false
+}
+
 type ImageRemoveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	KeepNeeded    bool                   `protobuf:"varint,3,opt,name=keep_needed,json=keepNeeded,proto3" json:"keep_needed,omitempty"` // even force doesn't destroy an image that a service can still need
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18850,7 +19129,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18863,7 +19142,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -18880,6 +19159,13 @@ func (x *ImageRemoveRequest) GetForce() bool {
 	return false
 }
 
+func (x *ImageRemoveRequest) GetKeepNeeded() bool {
+	if x != nil {
+		return x.KeepNeeded
+	}
+	return false
+}
+
 type ImagePruneRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	All           bool                   `protobuf:"varint,1,opt,name=all,proto3" json:"all,omitempty"`
@@ -18890,7 +19176,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18902,7 +19188,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18915,7 +19201,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -18936,13 +19222,15 @@ type ImageRemoveResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Removed       []string               `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"`
 	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Stays         bool                   `protobuf:"varint,3,opt,name=stays,proto3" json:"stays,omitempty"` // the image has lost its last tag, and stays for a service
+	Notes         []string               `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`  // for people: which images stay and why, and which services lack one now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18954,7 +19242,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18967,7 +19255,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -18984,6 +19272,20 @@ func (x *ImageRemoveResponse) GetBytes() int64 {
 	return 0
 }
 
+func (x *ImageRemoveResponse) GetStays() bool {
+	if x != nil {
+		return x.Stays
+	}
+	return false
+}
+
+func (x *ImageRemoveResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 type ImageInspectRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
@@ -18993,7 +19295,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19005,7 +19307,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19018,7 +19320,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -19038,7 +19340,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19050,7 +19352,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19063,7 +19365,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -19090,7 +19392,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19102,7 +19404,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19115,7 +19417,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -19141,7 +19443,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19153,7 +19455,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19166,7 +19468,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -19187,7 +19489,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19199,7 +19501,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19212,7 +19514,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -19237,7 +19539,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19249,7 +19551,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19262,7 +19564,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 type ImageSaveRequest struct {
@@ -19274,7 +19576,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19286,7 +19588,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19299,7 +19601,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -19318,7 +19620,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19330,7 +19632,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19343,7 +19645,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -19365,7 +19667,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19377,7 +19679,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19390,7 +19692,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -19434,7 +19736,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19446,7 +19748,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19459,7 +19761,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -19508,7 +19810,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19520,7 +19822,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19533,7 +19835,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -19575,7 +19877,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19587,7 +19889,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19600,7 +19902,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *Volume) GetName() string {
@@ -19683,7 +19985,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19695,7 +19997,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19708,7 +20010,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -19738,7 +20040,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19750,7 +20052,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19763,7 +20065,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -19813,7 +20115,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19825,7 +20127,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19838,7 +20140,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -19878,7 +20180,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19890,7 +20192,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19903,7 +20205,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -19923,7 +20225,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19935,7 +20237,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19948,7 +20250,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -19973,7 +20275,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19985,7 +20287,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19998,7 +20300,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 type VolumeExportRequest struct {
@@ -20011,7 +20313,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20023,7 +20325,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20036,7 +20338,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -20065,7 +20367,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20077,7 +20379,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20090,7 +20392,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -20131,7 +20433,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20143,7 +20445,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20156,7 +20458,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -20181,7 +20483,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20193,7 +20495,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20206,7 +20508,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 type VolumeReadRequest struct {
@@ -20222,7 +20524,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20234,7 +20536,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20247,7 +20549,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -20295,7 +20597,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20307,7 +20609,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20320,7 +20622,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -20349,7 +20651,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20361,7 +20663,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20374,7 +20676,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -20408,7 +20710,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20420,7 +20722,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20433,7 +20735,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -20451,7 +20753,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20463,7 +20765,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20476,7 +20778,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 type InfoRequest struct {
@@ -20487,7 +20789,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20499,7 +20801,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20512,7 +20814,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 type InfoResponse struct {
@@ -20551,7 +20853,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20563,7 +20865,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20576,7 +20878,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -20782,7 +21084,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20794,7 +21096,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20807,7 +21109,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *Machine) GetSystem() string {
@@ -20866,7 +21168,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20878,7 +21180,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20891,7 +21193,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -20986,7 +21288,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20998,7 +21300,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21011,7 +21313,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -21078,7 +21380,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21090,7 +21392,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21103,7 +21405,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -21165,7 +21467,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21177,7 +21479,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21190,7 +21492,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -21216,7 +21518,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21228,7 +21530,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21241,7 +21543,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -21259,7 +21561,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21271,7 +21573,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21284,7 +21586,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 type DoctorRequest struct {
@@ -21295,7 +21597,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21307,7 +21609,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21320,7 +21622,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 type DoctorResponse struct {
@@ -21333,7 +21635,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21345,7 +21647,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21358,7 +21660,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -21386,7 +21688,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21398,7 +21700,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21446,7 +21748,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21458,7 +21760,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21505,7 +21807,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21517,7 +21819,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21559,7 +21861,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21571,7 +21873,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21626,7 +21928,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21638,7 +21940,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21685,7 +21987,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21697,7 +21999,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21738,7 +22040,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21750,7 +22052,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21803,7 +22105,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21815,7 +22117,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21893,7 +22195,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21905,7 +22207,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21918,7 +22220,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -21965,7 +22267,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21977,7 +22279,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21990,7 +22292,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -22042,7 +22344,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22054,7 +22356,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22067,7 +22369,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -22116,7 +22418,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22128,7 +22430,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22141,7 +22443,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -22171,7 +22473,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22183,7 +22485,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22196,7 +22498,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -22242,7 +22544,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22254,7 +22556,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22267,7 +22569,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -22334,7 +22636,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22346,7 +22648,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22359,7 +22661,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -22411,7 +22713,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22423,7 +22725,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22436,7 +22738,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -22493,7 +22795,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22505,7 +22807,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22518,7 +22820,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -22576,7 +22878,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22588,7 +22890,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22601,7 +22903,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -22744,7 +23046,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22756,7 +23058,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22769,7 +23071,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -22813,7 +23115,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22825,7 +23127,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22838,7 +23140,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -22887,7 +23189,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22899,7 +23201,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22912,7 +23214,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -22949,7 +23251,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22961,7 +23263,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22974,7 +23276,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -23035,7 +23337,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23047,7 +23349,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23060,7 +23362,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -23178,7 +23480,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23190,7 +23492,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23203,7 +23505,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -23234,7 +23536,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23246,7 +23548,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23259,7 +23561,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -23314,7 +23616,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23326,7 +23628,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23339,7 +23641,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -23369,7 +23671,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23381,7 +23683,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23394,7 +23696,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -23447,7 +23749,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23459,7 +23761,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23472,7 +23774,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -24763,7 +25065,23 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05addrs\x18\x06 \x03(\tR\x05addrs\x12\x18\n" +
 	"\aaliases\x18\a \x03(\tR\aaliases\".\n" +
 	"\x16CheckEndpointsResponse\x12\x14\n" +
-	"\x05wrong\x18\x01 \x03(\rR\x05wrong\"T\n" +
+	"\x05wrong\x18\x01 \x03(\rR\x05wrong\"\xa1\x01\n" +
+	"\tImageNeed\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x10\n" +
+	"\x03use\x18\x03 \x01(\tR\x03use\x12\x14\n" +
+	"\x05image\x18\x04 \x01(\tR\x05image\x12\x14\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\x12\x16\n" +
+	"\x06pulled\x18\x06 \x01(\bR\x06pulled\x12\x12\n" +
+	"\x04left\x18\a \x01(\bR\x04left\"<\n" +
+	"\x12CheckImagesRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04keys\x18\x02 \x03(\tR\x04keys\"@\n" +
+	"\x13CheckImagesResponse\x12)\n" +
+	"\x05needs\x18\x01 \x03(\v2\x13.shoal.v1.ImageNeedR\x05needs\"\x17\n" +
+	"\x15ListImageNeedsRequest\"C\n" +
+	"\x16ListImageNeedsResponse\x12)\n" +
+	"\x05needs\x18\x01 \x03(\v2\x13.shoal.v1.ImageNeedR\x05needs\"T\n" +
 	"\x10FindImageRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x16\n" +
@@ -25253,20 +25571,25 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\"?\n" +
 	"\x13ImageResolveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x12\n" +
-	"\x04auth\x18\x02 \x01(\tR\x04auth\"l\n" +
+	"\x04auth\x18\x02 \x01(\tR\x04auth\"\x84\x01\n" +
 	"\x14ImageResolveResponse\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x1b\n" +
 	"\tpulled_ms\x18\x02 \x01(\x03R\bpulledMs\x12%\n" +
-	"\x0eregistry_error\x18\x03 \x01(\tR\rregistryError\"@\n" +
+	"\x0eregistry_error\x18\x03 \x01(\tR\rregistryError\x12\x16\n" +
+	"\x06loaded\x18\x04 \x01(\bR\x06loaded\"a\n" +
 	"\x12ImageRemoveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"B\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\x12\x1f\n" +
+	"\vkeep_needed\x18\x03 \x01(\bR\n" +
+	"keepNeeded\"B\n" +
 	"\x11ImagePruneRequest\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\x12\x1b\n" +
-	"\tunused_ms\x18\x02 \x01(\x03R\bunusedMs\"E\n" +
+	"\tunused_ms\x18\x02 \x01(\x03R\bunusedMs\"q\n" +
 	"\x13ImageRemoveResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"+\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
+	"\x05stays\x18\x03 \x01(\bR\x05stays\x12\x14\n" +
+	"\x05notes\x18\x04 \x03(\tR\x05notes\"+\n" +
 	"\x13ImageInspectRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\"U\n" +
 	"\x14ImageInspectResponse\x12%\n" +
@@ -25476,7 +25799,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\x91.\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xb2/\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -25565,6 +25888,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06Report\x12\x17.shoal.v1.ReportRequest\x1a\x18.shoal.v1.ReportResponse\x12S\n" +
 	"\x0eCheckEndpoints\x12\x1f.shoal.v1.CheckEndpointsRequest\x1a .shoal.v1.CheckEndpointsResponse\x12D\n" +
 	"\tFindImage\x12\x1a.shoal.v1.FindImageRequest\x1a\x1b.shoal.v1.FindImageResponse\x12J\n" +
+	"\vCheckImages\x12\x1c.shoal.v1.CheckImagesRequest\x1a\x1d.shoal.v1.CheckImagesResponse\x12S\n" +
+	"\x0eListImageNeeds\x12\x1f.shoal.v1.ListImageNeedsRequest\x1a .shoal.v1.ListImageNeedsResponse\x12J\n" +
 	"\vSyncVolumes\x12\x1c.shoal.v1.SyncVolumesRequest\x1a\x1d.shoal.v1.SyncVolumesResponse\x12S\n" +
 	"\x0eListAttachable\x12\x1f.shoal.v1.ListAttachableRequest\x1a .shoal.v1.ListAttachableResponse\x12M\n" +
 	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
@@ -25646,7 +25971,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 375)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 380)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -25847,190 +26172,195 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*ReportResponse)(nil),                    // 196: shoal.v1.ReportResponse
 	(*CheckEndpointsRequest)(nil),             // 197: shoal.v1.CheckEndpointsRequest
 	(*CheckEndpointsResponse)(nil),            // 198: shoal.v1.CheckEndpointsResponse
-	(*FindImageRequest)(nil),                  // 199: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 200: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 201: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 202: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 203: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 204: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 205: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 206: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 207: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 208: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 209: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 210: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 211: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 212: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 213: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 214: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 215: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 216: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 217: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 218: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 219: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 220: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 221: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 222: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 223: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 224: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 225: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 226: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 227: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 228: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 229: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 230: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 231: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 232: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 233: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 234: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 235: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 236: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 237: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 238: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 239: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 240: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 241: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 242: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 243: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 244: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 245: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 246: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 247: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 248: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 249: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 250: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 251: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 252: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 253: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 254: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 255: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 256: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 257: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 258: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 259: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 260: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 261: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 262: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 263: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 264: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 265: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 266: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 267: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 268: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 269: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 270: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 271: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 272: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 273: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 274: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 275: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 276: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 277: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 278: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 279: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 280: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 281: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 282: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 283: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 284: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 285: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 286: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 287: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 288: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 289: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 290: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 291: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 292: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 293: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 294: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 295: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 296: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 297: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 298: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 299: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 300: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 301: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 302: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 303: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 304: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 305: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 306: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 307: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 308: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 309: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 310: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 311: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 312: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 313: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 314: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 315: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 316: shoal.v1.DoctorResponse
-	nil,                                       // 317: shoal.v1.Network.LabelsEntry
-	nil,                                       // 318: shoal.v1.Network.OptionsEntry
-	nil,                                       // 319: shoal.v1.Network.ReservedEntry
-	nil,                                       // 320: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 321: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 322: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 323: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 324: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 325: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 326: shoal.v1.ProxyCertificatesResponse.Host
-	(*ProxyChallengesResponse_Challenge)(nil), // 327: shoal.v1.ProxyChallengesResponse.Challenge
-	nil,                                 // 328: shoal.v1.Cause.ArgsEntry
-	nil,                                 // 329: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 330: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 331: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 332: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 333: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 334: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),      // 335: shoal.v1.AddressStatus.Obstacle
-	nil,                                 // 336: shoal.v1.Event.AttributesEntry
-	nil,                                 // 337: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 338: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 339: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 340: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 341: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 342: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 343: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 344: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 345: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                 // 346: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),         // 347: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 348: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),  // 349: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil), // 350: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 351: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),   // 352: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),   // 353: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 354: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 355: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 356: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 357: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 358: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 359: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 360: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),       // 361: shoal.v1.StatsResponse.Machine
-	(*KernelResponse_Backend)(nil),      // 362: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 363: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 364: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 365: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 366: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 367: shoal.v1.ChangesResponse.Change
-	nil,                                 // 368: shoal.v1.Image.LabelsEntry
-	nil,                                 // 369: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 370: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 371: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 372: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 373: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 374: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 375: shoal.v1.DoctorResponse.Object
+	(*ImageNeed)(nil),                         // 199: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 200: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 201: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 202: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 203: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 204: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 205: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 206: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 207: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 208: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 209: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 210: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 211: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 212: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 213: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 214: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 215: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 216: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 217: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 218: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 219: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 220: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 221: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 222: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 223: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 224: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 225: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 226: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 227: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 228: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 229: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 230: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 231: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 232: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 233: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 234: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 235: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 236: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 237: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 238: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 239: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 240: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 241: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 242: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 243: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 244: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 245: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 246: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 247: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 248: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 249: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 250: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 251: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 252: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 253: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 254: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 255: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 256: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 257: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 258: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 259: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 260: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 261: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 262: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 263: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 264: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 265: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 266: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 267: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 268: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 269: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 270: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 271: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 272: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 273: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 274: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 275: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 276: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 277: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 278: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 279: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 280: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 281: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 282: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 283: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 284: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 285: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 286: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 287: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 288: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 289: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 290: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 291: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 292: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 293: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 294: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 295: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 296: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 297: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 298: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 299: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 300: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 301: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 302: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 303: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 304: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 305: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 306: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 307: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 308: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 309: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 310: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 311: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 312: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 313: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 314: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 315: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 316: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 317: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 318: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 319: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 320: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 321: shoal.v1.DoctorResponse
+	nil,                                       // 322: shoal.v1.Network.LabelsEntry
+	nil,                                       // 323: shoal.v1.Network.OptionsEntry
+	nil,                                       // 324: shoal.v1.Network.ReservedEntry
+	nil,                                       // 325: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 326: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 327: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 328: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 329: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 330: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 331: shoal.v1.ProxyCertificatesResponse.Host
+	(*ProxyChallengesResponse_Challenge)(nil), // 332: shoal.v1.ProxyChallengesResponse.Challenge
+	nil,                                 // 333: shoal.v1.Cause.ArgsEntry
+	nil,                                 // 334: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 335: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 336: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 337: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 338: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 339: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),      // 340: shoal.v1.AddressStatus.Obstacle
+	nil,                                 // 341: shoal.v1.Event.AttributesEntry
+	nil,                                 // 342: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 343: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 344: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 345: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 346: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 347: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 348: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 349: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 350: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                 // 351: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),         // 352: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 353: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),  // 354: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil), // 355: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 356: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),   // 357: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),   // 358: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 359: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 360: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 361: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 362: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 363: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 364: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 365: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),       // 366: shoal.v1.StatsResponse.Machine
+	(*KernelResponse_Backend)(nil),      // 367: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 368: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 369: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 370: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 371: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 372: shoal.v1.ChangesResponse.Change
+	nil,                                 // 373: shoal.v1.Image.LabelsEntry
+	nil,                                 // 374: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 375: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 376: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 377: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 378: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 379: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 380: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	317, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	318, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	319, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	322, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	323, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	324, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
 	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	320, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	325, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -26038,12 +26368,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	321, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	326, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	322, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	323, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	324, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	325, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	327, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	328, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	329, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	330, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -26058,8 +26388,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	20,  // 29: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	19,  // 30: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	20,  // 31: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	326, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	327, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	331, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	332, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	17,  // 34: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	40,  // 35: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	40,  // 36: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -26071,7 +26401,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	17,  // 42: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
 	42,  // 43: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
 	39,  // 44: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	328, // 45: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	333, // 45: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	45,  // 46: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	45,  // 47: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	8,   // 48: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
@@ -26081,8 +26411,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	47,  // 52: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	50,  // 53: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	46,  // 54: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	329, // 55: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	330, // 56: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	334, // 55: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	335, // 56: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 57: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	46,  // 58: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	53,  // 59: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
@@ -26112,14 +26442,14 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	51,  // 83: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 84: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	52,  // 85: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	331, // 86: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	332, // 87: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	333, // 88: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	336, // 86: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	337, // 87: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	338, // 88: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
 	1,   // 89: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 90: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	334, // 91: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	339, // 91: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
 	98,  // 92: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	335, // 93: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	340, // 93: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
 	97,  // 94: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
 	97,  // 95: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
 	97,  // 96: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
@@ -26130,15 +26460,15 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	44,  // 101: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
 	51,  // 102: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
 	44,  // 103: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	204, // 104: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	209, // 104: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
 	106, // 105: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
 	147, // 106: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
 	44,  // 107: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	51,  // 108: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	205, // 109: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	210, // 109: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
 	107, // 110: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
 	148, // 111: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	336, // 112: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	341, // 112: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	45,  // 113: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
 	17,  // 114: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	44,  // 115: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
@@ -26166,11 +26496,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	134, // 137: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	136, // 138: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	51,  // 139: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	337, // 140: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	342, // 140: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 141: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	51,  // 142: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	52,  // 143: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	338, // 144: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	343, // 144: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	52,  // 145: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	52,  // 146: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	53,  // 147: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -26182,11 +26512,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	155, // 153: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	158, // 154: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	52,  // 155: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	339, // 156: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	339, // 157: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	344, // 156: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	344, // 157: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 158: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 159: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	340, // 160: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	345, // 160: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 161: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	11,  // 162: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 163: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
@@ -26199,7 +26529,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	17,  // 170: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
 	41,  // 171: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
 	187, // 172: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	341, // 173: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	346, // 173: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
 	51,  // 174: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 175: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
 	44,  // 176: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
@@ -26207,353 +26537,359 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	53,  // 178: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	19,  // 179: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
 	192, // 180: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	342, // 181: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	347, // 181: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	97,  // 182: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
 	193, // 183: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	5,   // 184: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	343, // 185: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	347, // 186: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	344, // 187: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	348, // 185: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	352, // 186: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	349, // 187: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	2,   // 188: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	195, // 189: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	345, // 190: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	346, // 191: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	350, // 190: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	351, // 191: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
 	99,  // 192: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	348, // 193: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	201, // 194: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	202, // 195: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	203, // 196: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	350, // 197: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	349, // 198: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	202, // 199: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	201, // 200: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	351, // 201: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	202, // 202: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	353, // 203: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	352, // 204: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	201, // 205: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	354, // 206: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	355, // 207: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	216, // 208: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	220, // 209: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	46,  // 210: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	357, // 211: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	220, // 212: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	45,  // 213: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	51,  // 214: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	226, // 215: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 216: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	51,  // 217: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	358, // 218: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	45,  // 219: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	117, // 220: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	359, // 221: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	360, // 222: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	361, // 223: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	363, // 224: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	364, // 225: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	365, // 226: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	366, // 227: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	243, // 228: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	45,  // 229: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 230: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	367, // 231: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	49,  // 232: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	368, // 233: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	266, // 234: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	271, // 235: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	45,  // 236: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	271, // 237: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	266, // 238: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	369, // 239: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	370, // 240: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	290, // 241: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	201, // 242: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	371, // 243: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	372, // 244: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	290, // 245: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	373, // 246: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	52,  // 247: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	308, // 248: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	52,  // 249: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 250: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	52,  // 251: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	374, // 252: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	375, // 253: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	49,  // 254: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	46,  // 255: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 256: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	45,  // 257: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	356, // 258: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	362, // 259: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	243, // 260: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 261: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	45,  // 262: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	91,  // 263: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	93,  // 264: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	95,  // 265: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	110, // 266: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	112, // 267: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	100, // 268: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	102, // 269: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	104, // 270: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	106, // 271: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	108, // 272: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	118, // 273: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	120, // 274: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	122, // 275: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	124, // 276: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	126, // 277: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	128, // 278: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	130, // 279: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	132, // 280: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	134, // 281: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	136, // 282: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	173, // 283: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	175, // 284: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	177, // 285: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	179, // 286: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	181, // 287: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	183, // 288: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	185, // 289: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	204, // 290: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	206, // 291: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 292: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 293: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 294: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 295: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 296: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 297: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 298: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	188, // 299: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	147, // 300: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	149, // 301: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	151, // 302: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	116, // 303: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	114, // 304: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	55,  // 305: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	57,  // 306: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	161, // 307: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	163, // 308: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	165, // 309: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	169, // 310: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 311: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	167, // 312: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	264, // 313: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	63,  // 314: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	65,  // 315: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	67,  // 316: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	69,  // 317: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	71,  // 318: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	72,  // 319: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	74,  // 320: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	76,  // 321: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	82,  // 322: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	78,  // 323: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	84,  // 324: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	86,  // 325: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	89,  // 326: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	156, // 327: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	159, // 328: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	153, // 329: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	171, // 330: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	190, // 331: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	194, // 332: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	197, // 333: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	199, // 334: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	208, // 335: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	137, // 336: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	139, // 337: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	141, // 338: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	143, // 339: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	59,  // 340: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	267, // 341: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	269, // 342: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	272, // 343: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	274, // 344: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	276, // 345: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	277, // 346: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	279, // 347: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	281, // 348: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	283, // 349: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	285, // 350: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	287, // 351: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	288, // 352: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	229, // 353: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	231, // 354: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	291, // 355: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	293, // 356: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	295, // 357: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	297, // 358: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	299, // 359: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	301, // 360: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	237, // 361: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	238, // 362: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	244, // 363: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	246, // 364: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	241, // 365: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	262, // 366: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	248, // 367: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	250, // 368: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	252, // 369: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	254, // 370: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	256, // 371: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	258, // 372: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	260, // 373: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	222, // 374: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	224, // 375: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	116, // 376: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	227, // 377: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	233, // 378: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	235, // 379: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	217, // 380: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	218, // 381: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	214, // 382: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	210, // 383: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	212, // 384: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	315, // 385: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	306, // 386: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	309, // 387: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	311, // 388: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	313, // 389: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	315, // 390: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	304, // 391: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	303, // 392: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	92,  // 393: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	94,  // 394: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	96,  // 395: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	111, // 396: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	113, // 397: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	101, // 398: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	103, // 399: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	105, // 400: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	107, // 401: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	109, // 402: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	119, // 403: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	121, // 404: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	123, // 405: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	125, // 406: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	127, // 407: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	129, // 408: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	131, // 409: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	133, // 410: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	135, // 411: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	146, // 412: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	174, // 413: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	176, // 414: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	178, // 415: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	180, // 416: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	182, // 417: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	184, // 418: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	186, // 419: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	205, // 420: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	207, // 421: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 422: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 423: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 424: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 425: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 426: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 427: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 428: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	189, // 429: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	148, // 430: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	150, // 431: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	152, // 432: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	117, // 433: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	115, // 434: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	56,  // 435: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	58,  // 436: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	162, // 437: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	164, // 438: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	166, // 439: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	170, // 440: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 441: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	168, // 442: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	265, // 443: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	64,  // 444: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	66,  // 445: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	68,  // 446: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	70,  // 447: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	73,  // 448: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	73,  // 449: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	75,  // 450: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	77,  // 451: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	83,  // 452: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	79,  // 453: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	85,  // 454: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	87,  // 455: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	90,  // 456: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	157, // 457: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	160, // 458: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	154, // 459: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	172, // 460: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	191, // 461: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	196, // 462: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	198, // 463: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	200, // 464: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	209, // 465: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	138, // 466: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	140, // 467: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	142, // 468: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	144, // 469: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	60,  // 470: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	268, // 471: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	270, // 472: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	273, // 473: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	275, // 474: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	278, // 475: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	278, // 476: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	280, // 477: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	282, // 478: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	284, // 479: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	286, // 480: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	270, // 481: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	289, // 482: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	230, // 483: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	232, // 484: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	292, // 485: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	294, // 486: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	296, // 487: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	298, // 488: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	300, // 489: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	302, // 490: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	240, // 491: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	239, // 492: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	245, // 493: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	247, // 494: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	242, // 495: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	263, // 496: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	249, // 497: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	251, // 498: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	253, // 499: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	255, // 500: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	257, // 501: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	259, // 502: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	261, // 503: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	223, // 504: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	225, // 505: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	117, // 506: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	228, // 507: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	234, // 508: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	236, // 509: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	221, // 510: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	219, // 511: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	215, // 512: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	211, // 513: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	213, // 514: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	316, // 515: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	307, // 516: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	310, // 517: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	312, // 518: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	314, // 519: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	316, // 520: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	305, // 521: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	310, // 522: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	393, // [393:523] is the sub-list for method output_type
-	263, // [263:393] is the sub-list for method input_type
-	263, // [263:263] is the sub-list for extension type_name
-	263, // [263:263] is the sub-list for extension extendee
-	0,   // [0:263] is the sub-list for field type_name
+	353, // 193: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	199, // 194: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	199, // 195: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	206, // 196: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	207, // 197: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	208, // 198: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	355, // 199: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	354, // 200: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	207, // 201: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	206, // 202: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	356, // 203: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	207, // 204: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	358, // 205: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	357, // 206: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	206, // 207: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	359, // 208: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	360, // 209: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	221, // 210: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	225, // 211: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	46,  // 212: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	362, // 213: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	225, // 214: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	45,  // 215: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	51,  // 216: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	231, // 217: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 218: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	51,  // 219: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	363, // 220: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	45,  // 221: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	117, // 222: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	364, // 223: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	365, // 224: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	366, // 225: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	368, // 226: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	369, // 227: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	370, // 228: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	371, // 229: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	248, // 230: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	45,  // 231: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	12,  // 232: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	372, // 233: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	49,  // 234: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	373, // 235: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	271, // 236: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	276, // 237: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	45,  // 238: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	276, // 239: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	271, // 240: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	374, // 241: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	375, // 242: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	295, // 243: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	206, // 244: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	376, // 245: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	377, // 246: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	295, // 247: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	378, // 248: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	52,  // 249: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	313, // 250: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	52,  // 251: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	52,  // 252: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	52,  // 253: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	379, // 254: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	380, // 255: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	49,  // 256: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	46,  // 257: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 258: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	45,  // 259: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	361, // 260: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	367, // 261: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	248, // 262: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 263: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	45,  // 264: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	91,  // 265: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	93,  // 266: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	95,  // 267: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	110, // 268: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	112, // 269: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	100, // 270: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	102, // 271: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	104, // 272: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	106, // 273: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	108, // 274: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	118, // 275: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	120, // 276: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	122, // 277: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	124, // 278: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	126, // 279: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	128, // 280: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	130, // 281: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	132, // 282: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	134, // 283: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	136, // 284: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	173, // 285: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	175, // 286: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	177, // 287: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	179, // 288: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	181, // 289: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	183, // 290: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	185, // 291: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	209, // 292: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	211, // 293: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 294: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 295: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 296: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 297: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 298: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 299: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 300: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	188, // 301: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	147, // 302: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	149, // 303: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	151, // 304: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	116, // 305: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	114, // 306: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	55,  // 307: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	57,  // 308: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	161, // 309: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	163, // 310: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	165, // 311: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	169, // 312: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 313: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	167, // 314: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	269, // 315: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	63,  // 316: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	65,  // 317: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	67,  // 318: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	69,  // 319: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	71,  // 320: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	72,  // 321: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	74,  // 322: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	76,  // 323: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	82,  // 324: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	78,  // 325: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	84,  // 326: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	86,  // 327: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	89,  // 328: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	156, // 329: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	159, // 330: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	153, // 331: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	171, // 332: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	190, // 333: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	194, // 334: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	197, // 335: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	204, // 336: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	200, // 337: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	202, // 338: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	213, // 339: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	137, // 340: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	139, // 341: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	141, // 342: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	143, // 343: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	59,  // 344: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	272, // 345: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	274, // 346: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	277, // 347: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	279, // 348: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	281, // 349: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	282, // 350: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	284, // 351: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	286, // 352: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	288, // 353: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	290, // 354: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	292, // 355: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	293, // 356: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	234, // 357: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	236, // 358: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	296, // 359: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	298, // 360: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	300, // 361: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	302, // 362: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	304, // 363: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	306, // 364: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	242, // 365: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	243, // 366: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	249, // 367: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	251, // 368: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	246, // 369: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	267, // 370: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	253, // 371: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	255, // 372: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	257, // 373: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	259, // 374: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	261, // 375: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	263, // 376: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	265, // 377: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	227, // 378: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	229, // 379: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	116, // 380: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	232, // 381: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	238, // 382: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	240, // 383: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	222, // 384: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	223, // 385: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	219, // 386: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	215, // 387: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	217, // 388: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	320, // 389: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	311, // 390: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	314, // 391: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	316, // 392: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	318, // 393: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	320, // 394: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	309, // 395: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	308, // 396: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	92,  // 397: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	94,  // 398: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	96,  // 399: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	111, // 400: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	113, // 401: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	101, // 402: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	103, // 403: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	105, // 404: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	107, // 405: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	109, // 406: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	119, // 407: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	121, // 408: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	123, // 409: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	125, // 410: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	127, // 411: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	129, // 412: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	131, // 413: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	133, // 414: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	135, // 415: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	146, // 416: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	174, // 417: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	176, // 418: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	178, // 419: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	180, // 420: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	182, // 421: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	184, // 422: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	186, // 423: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	210, // 424: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	212, // 425: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 426: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 427: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 428: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 429: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 430: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 431: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 432: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	189, // 433: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	148, // 434: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	150, // 435: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	152, // 436: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	117, // 437: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	115, // 438: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	56,  // 439: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	58,  // 440: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	162, // 441: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	164, // 442: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	166, // 443: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	170, // 444: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 445: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	168, // 446: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	270, // 447: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	64,  // 448: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	66,  // 449: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	68,  // 450: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	70,  // 451: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	73,  // 452: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	73,  // 453: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	75,  // 454: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	77,  // 455: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	83,  // 456: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	79,  // 457: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	85,  // 458: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	87,  // 459: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	90,  // 460: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	157, // 461: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	160, // 462: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	154, // 463: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	172, // 464: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	191, // 465: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	196, // 466: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	198, // 467: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	205, // 468: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	201, // 469: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	203, // 470: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	214, // 471: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	138, // 472: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	140, // 473: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	142, // 474: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	144, // 475: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	60,  // 476: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	273, // 477: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	275, // 478: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	278, // 479: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	280, // 480: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	283, // 481: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	283, // 482: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	285, // 483: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	287, // 484: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	289, // 485: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	291, // 486: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	275, // 487: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	294, // 488: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	235, // 489: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	237, // 490: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	297, // 491: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	299, // 492: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	301, // 493: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	303, // 494: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	305, // 495: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	307, // 496: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	245, // 497: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	244, // 498: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	250, // 499: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	252, // 500: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	247, // 501: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	268, // 502: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	254, // 503: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	256, // 504: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	258, // 505: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	260, // 506: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	262, // 507: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	264, // 508: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	266, // 509: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	228, // 510: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	230, // 511: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	117, // 512: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	233, // 513: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	239, // 514: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	241, // 515: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	226, // 516: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	224, // 517: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	220, // 518: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	216, // 519: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	218, // 520: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	321, // 521: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	312, // 522: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	315, // 523: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	317, // 524: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	319, // 525: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	321, // 526: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	310, // 527: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	315, // 528: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	397, // [397:529] is the sub-list for method output_type
+	265, // [265:397] is the sub-list for method input_type
+	265, // [265:265] is the sub-list for extension type_name
+	265, // [265:265] is the sub-list for extension extendee
+	0,   // [0:265] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -26587,37 +26923,37 @@ func file_shoal_v1_shoal_proto_init() {
 	}
 	file_shoal_v1_shoal_proto_msgTypes[148].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[190].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[236].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[241].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[239].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[244].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[243].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[248].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[244].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[249].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[358].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[363].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   375,
+			NumMessages:   380,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

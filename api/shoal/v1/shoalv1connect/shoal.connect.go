@@ -198,6 +198,10 @@ const (
 	ControlCheckEndpointsProcedure = "/shoal.v1.Control/CheckEndpoints"
 	// ControlFindImageProcedure is the fully-qualified name of the Control's FindImage RPC.
 	ControlFindImageProcedure = "/shoal.v1.Control/FindImage"
+	// ControlCheckImagesProcedure is the fully-qualified name of the Control's CheckImages RPC.
+	ControlCheckImagesProcedure = "/shoal.v1.Control/CheckImages"
+	// ControlListImageNeedsProcedure is the fully-qualified name of the Control's ListImageNeeds RPC.
+	ControlListImageNeedsProcedure = "/shoal.v1.Control/ListImageNeeds"
 	// ControlSyncVolumesProcedure is the fully-qualified name of the Control's SyncVolumes RPC.
 	ControlSyncVolumesProcedure = "/shoal.v1.Control/SyncVolumes"
 	// ControlListAttachableProcedure is the fully-qualified name of the Control's ListAttachable RPC.
@@ -423,6 +427,10 @@ type ControlClient interface {
 	// FindImage tells a node which others have an image that it is to run, and permits
 	// it to read the image from them.
 	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
+	// CheckImages tells a node which of its images services can still need.
+	CheckImages(context.Context, *connect.Request[v1.CheckImagesRequest]) (*connect.Response[v1.CheckImagesResponse], error)
+	// ListImageNeeds lists the images that services can still need, and the nodes that have them.
+	ListImageNeeds(context.Context, *connect.Request[v1.ListImageNeedsRequest]) (*connect.Response[v1.ListImageNeedsResponse], error)
 	// SyncVolumes tells the leader which volumes a node has, and returns the node's moves.
 	SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error)
 	// A node's calls for the containers of other programs on it. Workers may make them, too.
@@ -878,6 +886,18 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("FindImage")),
 			connect.WithClientOptions(opts...),
 		),
+		checkImages: connect.NewClient[v1.CheckImagesRequest, v1.CheckImagesResponse](
+			httpClient,
+			baseURL+ControlCheckImagesProcedure,
+			connect.WithSchema(controlMethods.ByName("CheckImages")),
+			connect.WithClientOptions(opts...),
+		),
+		listImageNeeds: connect.NewClient[v1.ListImageNeedsRequest, v1.ListImageNeedsResponse](
+			httpClient,
+			baseURL+ControlListImageNeedsProcedure,
+			connect.WithSchema(controlMethods.ByName("ListImageNeeds")),
+			connect.WithClientOptions(opts...),
+		),
 		syncVolumes: connect.NewClient[v1.SyncVolumesRequest, v1.SyncVolumesResponse](
 			httpClient,
 			baseURL+ControlSyncVolumesProcedure,
@@ -991,6 +1011,8 @@ type controlClient struct {
 	report            *connect.Client[v1.ReportRequest, v1.ReportResponse]
 	checkEndpoints    *connect.Client[v1.CheckEndpointsRequest, v1.CheckEndpointsResponse]
 	findImage         *connect.Client[v1.FindImageRequest, v1.FindImageResponse]
+	checkImages       *connect.Client[v1.CheckImagesRequest, v1.CheckImagesResponse]
+	listImageNeeds    *connect.Client[v1.ListImageNeedsRequest, v1.ListImageNeedsResponse]
 	syncVolumes       *connect.Client[v1.SyncVolumesRequest, v1.SyncVolumesResponse]
 	listAttachable    *connect.Client[v1.ListAttachableRequest, v1.ListAttachableResponse]
 	listAttached      *connect.Client[v1.ListAttachedRequest, v1.ListAttachedResponse]
@@ -1359,6 +1381,16 @@ func (c *controlClient) FindImage(ctx context.Context, req *connect.Request[v1.F
 	return c.findImage.CallUnary(ctx, req)
 }
 
+// CheckImages calls shoal.v1.Control.CheckImages.
+func (c *controlClient) CheckImages(ctx context.Context, req *connect.Request[v1.CheckImagesRequest]) (*connect.Response[v1.CheckImagesResponse], error) {
+	return c.checkImages.CallUnary(ctx, req)
+}
+
+// ListImageNeeds calls shoal.v1.Control.ListImageNeeds.
+func (c *controlClient) ListImageNeeds(ctx context.Context, req *connect.Request[v1.ListImageNeedsRequest]) (*connect.Response[v1.ListImageNeedsResponse], error) {
+	return c.listImageNeeds.CallUnary(ctx, req)
+}
+
 // SyncVolumes calls shoal.v1.Control.SyncVolumes.
 func (c *controlClient) SyncVolumes(ctx context.Context, req *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error) {
 	return c.syncVolumes.CallUnary(ctx, req)
@@ -1496,6 +1528,10 @@ type ControlHandler interface {
 	// FindImage tells a node which others have an image that it is to run, and permits
 	// it to read the image from them.
 	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
+	// CheckImages tells a node which of its images services can still need.
+	CheckImages(context.Context, *connect.Request[v1.CheckImagesRequest]) (*connect.Response[v1.CheckImagesResponse], error)
+	// ListImageNeeds lists the images that services can still need, and the nodes that have them.
+	ListImageNeeds(context.Context, *connect.Request[v1.ListImageNeedsRequest]) (*connect.Response[v1.ListImageNeedsResponse], error)
 	// SyncVolumes tells the leader which volumes a node has, and returns the node's moves.
 	SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error)
 	// A node's calls for the containers of other programs on it. Workers may make them, too.
@@ -1947,6 +1983,18 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("FindImage")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlCheckImagesHandler := connect.NewUnaryHandler(
+		ControlCheckImagesProcedure,
+		svc.CheckImages,
+		connect.WithSchema(controlMethods.ByName("CheckImages")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListImageNeedsHandler := connect.NewUnaryHandler(
+		ControlListImageNeedsProcedure,
+		svc.ListImageNeeds,
+		connect.WithSchema(controlMethods.ByName("ListImageNeeds")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlSyncVolumesHandler := connect.NewUnaryHandler(
 		ControlSyncVolumesProcedure,
 		svc.SyncVolumes,
@@ -2129,6 +2177,10 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlCheckEndpointsHandler.ServeHTTP(w, r)
 		case ControlFindImageProcedure:
 			controlFindImageHandler.ServeHTTP(w, r)
+		case ControlCheckImagesProcedure:
+			controlCheckImagesHandler.ServeHTTP(w, r)
+		case ControlListImageNeedsProcedure:
+			controlListImageNeedsHandler.ServeHTTP(w, r)
 		case ControlSyncVolumesProcedure:
 			controlSyncVolumesHandler.ServeHTTP(w, r)
 		case ControlListAttachableProcedure:
@@ -2436,6 +2488,14 @@ func (UnimplementedControlHandler) CheckEndpoints(context.Context, *connect.Requ
 
 func (UnimplementedControlHandler) FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.FindImage is not implemented"))
+}
+
+func (UnimplementedControlHandler) CheckImages(context.Context, *connect.Request[v1.CheckImagesRequest]) (*connect.Response[v1.CheckImagesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.CheckImages is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListImageNeeds(context.Context, *connect.Request[v1.ListImageNeedsRequest]) (*connect.Response[v1.ListImageNeedsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListImageNeeds is not implemented"))
 }
 
 func (UnimplementedControlHandler) SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error) {

@@ -93,6 +93,9 @@ func imageRm(c *cli.Env) *cobra.Command {
 	var node string
 	var force bool
 	cmd := &cobra.Command{Use: "rm IMAGE [IMAGE...]", Short: "Remove images from a node", Example: "  shoal image rm web:1.3", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
+		Long: `Rm removes a name of an image, and the image with its last name. It refuses if a task uses
+the image, or if a service can still need it. With --force and a tag, a needed image loses
+the tag and stays. With --force and its ID, it is removed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := c.NodeRef(cmd, node)
 			if err != nil {
@@ -108,19 +111,27 @@ func imageRm(c *cli.Env) *cobra.Command {
 				for _, r := range resp.Msg.Removed {
 					fmt.Fprintln(c.Out, "Untagged: "+r)
 				}
+				printNotes(c, resp.Msg)
 			}
 			return errors.Join(errs...)
 		}}
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "remove images even if a task uses them")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "remove images even if a task or a service uses them")
 	c.OnNode(cmd, &node)
 	return cmd
+}
+
+// printNotes says which images stay for services, or are missing now.
+func printNotes(c *cli.Env, r *shoalv1.ImageRemoveResponse) {
+	for _, note := range r.GetNotes() {
+		fmt.Fprintln(c.Err, "note: "+note)
+	}
 }
 
 func imagePrune(c *cli.Env) *cobra.Command {
 	var node, until string
 	var all, force bool
 	cmd := &cobra.Command{Use: "prune", Short: "Remove unused images from a node", Example: "  shoal image prune -a --filter until=24h", Args: cli.Exactly(0),
-		Long: "Prune removes untagged images that no task uses. With -a it removes all images that no\ntask uses.",
+		Long: "Prune removes untagged images that no task uses. With -a it removes all images that no\ntask uses. The images of each service's current, previous and canary version stay.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var unused time.Duration
 			if until != "" {
@@ -144,6 +155,7 @@ func imagePrune(c *cli.Env) *cobra.Command {
 			for _, r := range resp.Msg.Removed {
 				fmt.Fprintln(c.Out, "Removed: "+r)
 			}
+			printNotes(c, resp.Msg)
 			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", bytesText(resp.Msg.Bytes))
 			return nil
 		}}

@@ -80,6 +80,7 @@ On a node that still works, run 'shoal leave' instead.`,
 				if err != nil {
 					return err
 				}
+				lost := lostImages(cmd.Context(), c, nodes[0])
 				warning, err := dataOn(cmd.Context(), c, nodes[0])
 				if err != nil {
 					return err
@@ -90,6 +91,7 @@ On a node that still works, run 'shoal leave' instead.`,
 				if warning != "" {
 					fmt.Fprintf(c.Err, "warning: %s\n", warning)
 				}
+				warn(c, lost)
 				fmt.Fprintln(c.Out, a)
 			}
 			return nil

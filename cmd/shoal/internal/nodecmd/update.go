@@ -61,6 +61,7 @@ many others of its service are down (--update-parallelism).`,
 				}
 			}
 			if d != nil {
+				warnOfImages(cmd.Context(), c, resp.Msg.GetNode().GetId())
 				if err := followDrain(cmd.Context(), c, d, detach, quiet); err != nil {
 					return err
 				}

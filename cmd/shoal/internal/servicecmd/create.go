@@ -47,8 +47,12 @@ or nerdctl on its networks that have the labels.`,
 			}
 			fmt.Fprintln(c.Out, svc.Id)
 			converge.WarnOfVolumes(cmd.Context(), c, svc)
+			known := converge.WarnOfCovered(cmd.Context(), c, req)
 			if detach {
 				return nil
+			}
+			if !known {
+				defer converge.WarnOfCovered(cmd.Context(), c, req)
 			}
 			return converge.Service(cmd.Context(), c, svc, quiet)
 		},

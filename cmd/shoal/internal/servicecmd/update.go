@@ -82,6 +82,7 @@ With --canary, the new version starts beside the old one, and gets a share of th
 			} else if !changed {
 				return cli.UsageError(cmd, cli.ErrNoChange)
 			}
+			known := converge.WarnOfCovered(ctx, c, sp)
 			updated, err := c.API().UpdateService(ctx, req)
 			if err != nil {
 				return err
@@ -98,6 +99,9 @@ With --canary, the new version starts beside the old one, and gets a share of th
 			}
 			if detach {
 				return nil
+			}
+			if !known {
+				defer converge.WarnOfCovered(ctx, c, sp)
 			}
 			if canary != nil {
 				return converge.Canary(ctx, c, updated, canary.Auto != nil, quiet)

@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
+	"github.com/shoalnet/shoal/internal/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -141,6 +142,9 @@ func (f *Flags) pin(ctx context.Context, of *shoalv1.Service, c *shoalv1.Contain
 			resp.Msg.RegistryError, of.Spec.Name)
 	default:
 		c.Image = resp.Msg.Ref
+		if warning := imagecheck.StandIn(resp.Msg); warning != "" {
+			fmt.Fprintln(f.cmd.ErrOrStderr(), "warning: "+warning)
+		}
 	}
 	return nil
 }

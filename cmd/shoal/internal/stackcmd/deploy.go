@@ -164,6 +164,7 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 	case err == nil && !o.Detach:
 		for _, s := range changed {
 			converge.WarnOfNotes(ctx, c, s)
+			converge.WarnOfCovered(ctx, c, client.NewestSpec(s), plan.Warnings...)
 		}
 		converge.WarnOfFindings(ctx, c, changed...)
 		converge.ServiceRoutes(ctx, c, quiet, changed...)

@@ -13,11 +13,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/imagename"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/runtime"
 )
 
 // images are those of one machine. As in containerd, an image exists as long as a name leads to it.
+// As in package container, an image that loses its last tag to another gets a name with its digest.
 type images struct {
 	node     string
 	registry *Registry
@@ -29,21 +31,35 @@ type images struct {
 }
 
 var (
-	_ runtime.SharedImages = (*images)(nil)
-	_ runtime.ImageTagger  = (*images)(nil)
+	_ runtime.SharedImages  = (*images)(nil)
+	_ runtime.ImageTagger   = (*images)(nil)
+	_ runtime.ImageResolver = (*images)(nil)
 )
 
 type held struct {
 	runtime.HeldImage
 	imagefile.Image
-	by string // "task" and "user" pull; "load" stands for all other ways
+	by       string // "task" and "user" pull; "load" stands for all other ways
+	untagged bool
 }
 
 func (s *images) put(name string, image imagefile.Image, by string) {
+	s.add(held{HeldImage: runtime.HeldImage{Name: name, Pulled: by != "load"}, Image: image, by: by})
+}
+
+func (s *images) add(h held) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	name = fullName(name)
-	s.held[name] = held{runtime.HeldImage{Name: name, Digest: digestOf(image), Since: time.Now(), Pulled: by != "load"}, image, by}
+	h.Name, h.Digest, h.Since = fullName(h.Name), digestOf(h.Image), time.Now()
+	if imagename.IsTag(h.Name) {
+		maps.DeleteFunc(s.held, func(_ string, o held) bool { return o.untagged && o.Digest == h.Digest })
+	}
+	old, had := s.held[h.Name]
+	s.held[h.Name] = h
+	if had && !slices.ContainsFunc(slices.Collect(maps.Values(s.held)), func(o held) bool { return o.Digest == old.Digest }) {
+		old.Name, old.Since, old.untagged = imagename.Nameless(old.Name, old.Digest), h.Since, true
+		s.held[old.Name] = old
+	}
 }
 
 func (s *images) drop(name string) {
@@ -92,23 +108,26 @@ func (s *images) InspectImage(_ context.Context, ref string) (runtime.Image, jso
 	return s.describe(h), h.Config, err
 }
 
-func (s *images) RemoveImage(_ context.Context, ref string, force bool) ([]string, error) {
-	h, err := s.find(ref)
+func (s *images) RemoveImage(ctx context.Context, ref string, force bool) (gone []string, _ error) {
+	all, _ := s.Images(ctx)
+	names, last, err := imagename.Select(all, ref)
 	if err != nil {
 		return nil, err
 	}
-	last := !slices.ContainsFunc(s.all(), func(o held) bool { return o.Digest == h.Digest && o.Name != h.Name })
-	if users := s.describe(h).InUse; last && len(users) > 0 && !force {
-		return nil, fmt.Errorf("image %s is used by task %s", ref, strings.Join(users, ", "))
+	if last && len(names[0].InUse) > 0 && !force {
+		return nil, imagename.InUse(ref, names[0])
 	}
-	s.drop(h.Name)
-	return []string{h.Name}, nil
+	for _, i := range names {
+		s.drop(i.Ref)
+		gone = append(gone, i.Ref)
+	}
+	return gone, nil
 }
 
-func (s *images) PruneImages(_ context.Context, all bool, unused time.Duration, onlyTasks bool) (gone []string, size int64, _ error) {
+func (s *images) PruneImages(ctx context.Context, all bool, unused time.Duration, onlyTasks bool) (gone []string, size int64, _ error) {
 	for _, h := range s.all() {
-		chosen := (all || strings.Contains(h.Name, "@")) && (!onlyTasks || h.by == "task") && time.Since(h.Since) >= unused
-		if i := s.describe(h); chosen && len(i.InUse) == 0 {
+		chosen := (all || strings.Contains(h.Name, "@")) && (!onlyTasks || h.by == "task" || h.untagged) && time.Since(h.Since) >= unused
+		if i := s.describe(h); chosen && len(i.InUse) == 0 && !runtime.Spared(ctx, i) {
 			s.drop(h.Name)
 			gone, size = append(gone, h.Name), size+i.Size
 		}
@@ -147,7 +166,7 @@ func (s *images) Save(_ context.Context, refs []string, w io.Writer) error {
 func (s *images) TagImage(_ context.Context, ref, name string) error {
 	h, err := s.find(ref)
 	if err == nil {
-		s.put(name, h.Image, "load")
+		s.add(held{HeldImage: runtime.HeldImage{Name: name}, Image: h.Image, by: "load", untagged: !imagename.IsTag(name)})
 	}
 	return err
 }

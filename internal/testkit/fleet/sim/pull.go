@@ -33,32 +33,38 @@ func (s *images) source(ctx context.Context, ref string) (from runtime.ImageSour
 	return from
 }
 
-func (s *images) Resolve(ctx context.Context, ref, _ string) (string, error) {
+func (s *images) Resolve(ctx context.Context, ref, auth string) (string, error) {
+	found, err := s.ResolveImage(ctx, ref, auth)
+	return found.Ref, err
+}
+
+func (s *images) ResolveImage(ctx context.Context, ref, _ string) (runtime.ResolvedImage, error) {
 	if strings.Contains(ref, "@") {
-		return ref, nil
+		return runtime.ResolvedImage{Ref: ref}, nil
 	}
 	image, err := s.registry.get(ref)
 	if err == nil {
-		return fullName(ref) + "@" + digestOf(image), nil
+		return runtime.ResolvedImage{Ref: fullName(ref) + "@" + digestOf(image)}, nil
 	}
 	if from := s.source(ctx, ref); from.Digest != "" {
-		return fullName(ref) + "@" + from.Digest, nil
+		return runtime.ResolvedImage{Ref: fullName(ref) + "@" + from.Digest, Loaded: true}, nil
 	}
 	if h, err := s.find(ref); err == nil {
-		return h.Name + "@" + h.Digest, nil
+		return runtime.ResolvedImage{Ref: h.Name + "@" + h.Digest, Loaded: true}, nil
 	}
-	return "", err
+	return runtime.ResolvedImage{}, err
 }
 
 func (s *images) Pull(ctx context.Context, ref, _, by string, _ func(string)) error {
 	image, err := s.registry.get(ref)
+	pulled := err == nil
 	if err != nil && by == "task" {
 		if from := s.source(ctx, ref); len(from.Nodes) > 0 {
 			image, err = s.read(ctx, from)
 		}
 	}
 	if err == nil {
-		s.put(ref, image, by)
+		s.add(held{HeldImage: runtime.HeldImage{Name: ref, Pulled: pulled}, Image: image, by: by})
 	}
 	return err
 }

@@ -1,0 +1,135 @@
+package images
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/imagecheck"
+	"github.com/shoalnet/shoal/internal/imagename"
+	"github.com/shoalnet/shoal/runtime"
+)
+
+// Remover removes a node's images, but not those that a service can still need.
+type Remover struct {
+	Store runtime.Images
+	Needs func(ctx context.Context, keys []string) (Needs, error) // nil: the node is in no cluster
+
+	mu sync.Mutex // two removals of an image's two names would each count on the other name
+}
+
+// Removal is what a Remover has done.
+type Removal struct {
+	Gone  []string // whole names
+	Bytes int64
+	// Stays is true if the image has lost its last tag, and is still there.
+	Stays bool
+	Notes []string // for people: which images stay and why, and which services lack one now
+}
+
+func (r *Remover) needs(ctx context.Context, images []runtime.Image) (Needs, error) {
+	var keys []string
+	for _, i := range images {
+		keys = append(keys, i.Ref, i.Digest)
+	}
+	if r.Needs == nil {
+		return NoNeeds(keys), nil
+	}
+	return r.Needs(ctx, keys)
+}
+
+// Prune is runtime.Images.PruneImages. It removes nothing if the managers don't answer.
+func (r *Remover) Prune(ctx context.Context, all bool, unused time.Duration, onlyTasks bool) (out Removal, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var needs Needs
+	var unknown error
+	ask := sync.OnceFunc(func() { // only if there is something to remove
+		var images []runtime.Image
+		if images, unknown = r.Store.Images(ctx); unknown == nil {
+			needs, unknown = r.needs(ctx, images)
+		}
+	})
+	spare := func(i runtime.Image) bool {
+		ask()
+		byDigest, asked := needs[i.Digest]
+		users := slices.Concat(byDigest, needs[i.Ref])
+		if len(users) > 0 {
+			out.Notes = append(out.Notes, fmt.Sprintf("image %s stays for %s", i.Name, imagecheck.Users(users)))
+		}
+		return !asked || len(users) > 0
+	}
+	if out.Gone, out.Bytes, err = r.Store.PruneImages(runtime.SpareImages(ctx, spare), all, unused, onlyTasks); err != nil {
+		return out, err
+	}
+	return out, unknown
+}
+
+// Remove takes away a name of an image, or by its ID all names. It refuses if a service needs the name, or the image.
+//
+// With Force it takes a tag away all the same, but a needed image stays without it. Only a forced removal by ID or digest
+// destroys a needed image, unless the request has KeepNeeded.
+func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (out Removal, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ref, force := req.GetImage(), req.GetForce()
+	all, err := r.Store.Images(ctx)
+	if err != nil {
+		return out, err
+	}
+	names, last, err := imagename.Select(all, ref)
+	if err != nil {
+		return out, err
+	}
+	image := names[0]
+	if last && len(image.InUse) > 0 && !force {
+		return out, imagename.InUse(ref, image)
+	}
+	needs, unknown := r.needs(ctx, names)
+	var ofName, ofImage []*shoalv1.ImageNeed
+	for _, i := range names {
+		ofName = append(ofName, needs[i.Ref]...)
+	}
+	if last {
+		ofImage = needs[image.Digest]
+	}
+	byTag := imagename.IsTag(image.Ref) && imagename.Names(image, ref)
+	refused := !force || req.GetKeepNeeded() && !byTag
+	switch users := slices.Concat(ofImage, ofName); {
+	case refused && unknown != nil:
+		return out, unknown
+	case refused && len(users) > 0:
+		return out, cause.Errorf(cause.InUse, "image %s is needed by %s: to remove it anyway, run 'shoal image rm --force %s'",
+			ref, imagecheck.Users(users), shortID(image))
+	}
+	if tagger, ok := r.Store.(runtime.ImageTagger); ok && byTag && last && (unknown != nil || len(ofImage) > 0) {
+		if err := tagger.TagImage(ctx, image.Ref, imagename.Nameless(image.Ref, image.Digest)); err != nil {
+			return out, err
+		}
+		why := "because no manager says whether a service needs it"
+		if unknown == nil {
+			why = "for " + imagecheck.Users(ofImage)
+		}
+		out.Notes = append(out.Notes, fmt.Sprintf("image %s stays without a tag %s", shortID(image), why))
+		out.Stays, ofImage = true, nil
+	}
+	if out.Gone, err = r.Store.RemoveImage(ctx, ref, force); err != nil {
+		return out, err
+	}
+	if users := slices.Concat(ofImage, ofName); len(users) > 0 {
+		out.Notes = append(out.Notes, fmt.Sprintf("image %s was needed by %s: new replicas start only if another node or a registry has it",
+			ref, imagecheck.Users(users)))
+	}
+	return out, nil
+}
+
+// shortID returns an image's ID as 'shoal image ls' shows it.
+func shortID(i runtime.Image) string {
+	id := strings.TrimPrefix(i.Digest, "sha256:")
+	return id[:min(len(id), 12)]
+}
