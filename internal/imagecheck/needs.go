@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"connectrpc.com/connect"
 
@@ -97,15 +96,8 @@ func Lost(needs []*shoalv1.ImageNeed, node *shoalv1.NodeInfo) (out []Warning) {
 
 const loadAgain = "load it again with 'shoal image load --all-nodes'"
 
-// copyHint returns the command that copies an image. The copy of a pinned image gets no tag, which would change what
-// the tag means on a manager.
 func copyHint(need *shoalv1.ImageNeed, from string) string {
-	as := ""
-	if strings.Contains(need.GetImage(), "@") {
-		as = " --name " + need.GetImage()
-	}
-	return fmt.Sprintf("copy it to a node that stays: 'shoal image save --node %s %s | shoal image load --node NODE%s'",
-		from, need.GetImage(), as)
+	return fmt.Sprintf("copy it to a node that stays: 'shoal image save --node %s %s | shoal image load --node NODE'", from, need.GetImage())
 }
 
 func subject(same []*shoalv1.ImageNeed) string {
