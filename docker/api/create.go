@@ -138,8 +138,12 @@ func (s *Server) toCreate(
 	if err != nil {
 		return posted, nil, nil, badInput(err)
 	}
+	unknown, err := checkContainerLabels(in.Labels, image.Labels)
+	if err != nil {
+		return posted, nil, nil, err
+	}
 	req, err = s.toTask(ctx, run, h, name)
-	return posted, req, warnings, err
+	return posted, req, append(warnings, unknown...), err
 }
 
 // ownCgroupns returns the control group namespace that containers have on this node.

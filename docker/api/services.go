@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -163,7 +164,11 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return badSpec(err)
 	}
-	warnings = append(warnings, fitted...)
+	unknown, err := checkServiceLabels(sp, spec.ServiceSpec{})
+	if err != nil {
+		return err
+	}
+	warnings = slices.Concat(warnings, fitted, unknown)
 	sp.Task.RegistryAuth = auth(r)
 	follows := s.registries.namesTag(sp.Task.Image, false)
 	if w := s.pin(ctx, nil, &sp.Task); w != "" {
@@ -244,6 +249,11 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	if err != nil {
 		return nil, nil, badSpec(err)
 	}
+	unknown, err := checkServiceLabels(sp, was)
+	if err != nil {
+		return nil, nil, err
+	}
+	warnings = slices.Concat(warnings, unknown, docker.ReplacedMounts(was.Task.Mounts, sp.Task.Mounts))
 	if sp.Name != was.Name {
 		return nil, nil, status(http.StatusNotImplemented, "renaming services is not supported")
 	}

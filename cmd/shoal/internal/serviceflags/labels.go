@@ -7,6 +7,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/ownnames"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -20,7 +21,7 @@ var labelSettings = []setting{
 			if err != nil {
 				return err
 			}
-			return addLabels(d.ownLabels(), lines)
+			return d.addOwnLabels(lines)
 		},
 	},
 	list{
@@ -32,7 +33,7 @@ var labelSettings = []setting{
 				return slices.Sorted(maps.Keys(s.GetSpec().GetLabels()))
 			}),
 		},
-		put:    func(d *draft, labels []string) error { return addLabels(d.ownLabels(), labels) },
+		put:    func(d *draft, labels []string) error { return d.addOwnLabels(labels) },
 		remove: func(d *draft, keys []string) error { removeLabels(d.Spec.Labels, keys); return nil },
 	},
 	list{
@@ -40,21 +41,28 @@ var labelSettings = []setting{
 		help:   "set a label on the tasks, KEY=VALUE (repeatable); --label sets it on the service",
 		add:    variant{help: "add or update a label of the tasks, KEY=VALUE"},
 		rm:     variant{help: "remove a label of the tasks by its key"},
-		put:    func(d *draft, labels []string) error { return addLabels(&d.Spec.Task.Labels, labels) },
+		put:    func(d *draft, labels []string) error { return d.addLabels(&d.Spec.Task.Labels, ownnames.Task, labels) },
 		remove: func(d *draft, keys []string) error { removeLabels(d.Spec.Task.Labels, keys); return nil },
 	},
 }
 
-// ownLabels returns the labels of what the command makes: a task for 'run', else a service.
-func (d *draft) ownLabels() *map[string]string {
+// addOwnLabels labels what the command makes: a task for 'run', else a service.
+func (d *draft) addOwnLabels(labels []string) error {
 	if d.flags.command == Run {
-		return &d.Spec.Task.Labels
+		return d.addLabels(&d.Spec.Task.Labels, ownnames.Task, labels)
 	}
-	return &d.Spec.Labels
+	return d.addLabels(&d.Spec.Labels, ownnames.Service, labels)
 }
 
-func addLabels(to *map[string]string, labels []string) error {
+func (d *draft) addLabels(to *map[string]string, on ownnames.Holder, labels []string) error {
 	added, err := keyvalue.Labels(labels)
+	if err != nil {
+		return err
+	}
+	warnings, err := ownnames.Labels(added, *to, on)
+	for _, w := range warnings {
+		d.flags.cmd.PrintErrln("warning:", w)
+	}
 	*to = client.Merged(*to, added)
 	return err
 }
