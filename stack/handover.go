@@ -139,7 +139,16 @@ var sharedPath = regexp.MustCompile(`[._](sock|socket)$|^/(proc|sys)(/|$)|^/dev(
 
 // exclusive names what a service can't share with its successor: two databases destroy the files
 // that both write to, and only one program can listen on a port of the node.
-func exclusive(s *shoalv1.ServiceSpec) (out []string) {
+func exclusive(s *shoalv1.ServiceSpec) []string {
+	out := writtenBy(s)
+	if slices.ContainsFunc(s.GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return a.Network == spec.HostNetwork }) {
+		out = append(out, "the network "+spec.HostNetwork)
+	}
+	return out
+}
+
+// writtenBy names the volumes and directories in which a service keeps data.
+func writtenBy(s *shoalv1.ServiceSpec) (out []string) {
 	for _, m := range api.ToContainer(s.GetTask().GetContainer()).Mounts {
 		switch {
 		case m.ReadOnly || m.Source == "":
@@ -148,9 +157,6 @@ func exclusive(s *shoalv1.ServiceSpec) (out []string) {
 		case m.Type == spec.MountBind && !sharedPath.MatchString(path.Clean(m.Source)):
 			out = append(out, path.Clean(m.Source))
 		}
-	}
-	if slices.ContainsFunc(s.GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return a.Network == spec.HostNetwork }) {
-		out = append(out, "the network "+spec.HostNetwork)
 	}
 	return out
 }

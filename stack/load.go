@@ -7,6 +7,7 @@ package stack
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -43,6 +44,7 @@ type File struct {
 
 	model     map[string]any // before it was bound to types
 	sources   reader.Sources
+	read      *reader.Stack
 	dependsOn map[string][]Dependency // by the names in the file
 }
 
@@ -74,9 +76,12 @@ func load(ctx context.Context, o Options) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Project: s.Project, Notes: s.Notes, Warnings: s.Warnings, model: s.Model, sources: s.Sources}
+	f := &File{Project: s.Project, Notes: s.Notes, Warnings: s.Warnings, model: s.Model, sources: s.Sources, read: s}
 	if o.Raw {
 		return f, nil
+	}
+	if err := errors.Join(f.checkOwnKeys(), f.checkOwnLabels()); err != nil {
+		return nil, err
 	}
 	if err := f.checkExtras(s.Docker); err != nil {
 		return nil, err

@@ -38,13 +38,51 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	if err := spec.ValidateOptions(want.Options); err != nil {
 		return ch, fmt.Errorf("network %s: %w", n.Name, err)
 	}
-	if d := networkDifferences(is, want); len(d) > 0 {
-		return ch, fmt.Errorf("network %[1]s differs from the file (%[2]s), and a network can't be changed: give the new one "+
-			"another name with 'name:', such as %[1]s_2, and the services move to it; or remove the stack with "+
-			"'shoal stack rm %[3]s', and deploy again", n.Name, strings.Join(d, "; "), p.objects.Stack)
-	}
-	return ch, nil
+	return ch, p.keepNetwork(n, is, want)
 }
+
+// keepNetwork fails if an existing network works differently than the files say. It warns of what has no such effect.
+func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) error {
+	at, merged := p.networkPlace(n.Name)
+	differences, harmless := networkDifferences(is, want), labelDifferences(is.Labels, want.Labels)
+	if dual := len(is.Subnets) > 1 && slices.ContainsFunc(is.Subnets, isIPv6); dual && !want.Ipv6 && len(want.Subnets) == 0 {
+		if n.EnableIPv6 != nil {
+			differences = append(differences, "enable_ipv6: true -> false")
+		} else {
+			harmless = append(harmless, "enable_ipv6: true -> -")
+		}
+	}
+	if len(differences) == 0 {
+		if len(harmless) > 0 {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("%snetwork %s stays as it is (%s), because a network can't be "+
+				"changed: give it another name with 'name:' to get a new one", at, n.Name, strings.Join(harmless, "; ")))
+		}
+		return nil
+	}
+	keep := "change the file back"
+	if merged {
+		keep = "repeat the earlier file's keys in the last one, whose definition replaces it as a whole"
+	}
+	return fmt.Errorf("%[4]snetwork %[1]s differs from the file (%[2]s), and a network can't be changed: %[5]s; or give the new "+
+		"one another name with 'name:', such as %[1]s_2, and the services move to it; or remove the stack with "+
+		"'shoal stack rm %[3]s', and deploy again", n.Name, strings.Join(differences, "; "), p.objects.Stack, at, keep)
+}
+
+// networkPlace returns "FILE:LINE: " of a network's definition, or "". merged is set if several files define it.
+func (p *Plan) networkPlace(name string) (at string, merged bool) {
+	f := p.objects.file
+	if f == nil {
+		return "", false
+	}
+	for _, key := range f.usedNetworks() {
+		if scoped(p.objects.Stack, key, f.Project.Networks[key].Name, false) == name {
+			return f.sources.Place("networks", key) + ": ", len(f.sources.Origin("", "networks", key).Places) > 1
+		}
+	}
+	return "", false
+}
+
+func isIPv6(subnet string) bool { return strings.Contains(subnet, ":") }
 
 // unattachableLevel is the feature level from which a network can be closed to the containers of workers.
 const unattachableLevel = 7
@@ -85,18 +123,30 @@ func networkDifferences(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest)
 	if !want.Unattachable {
 		differ("attachable", !is.Unattachable, true)
 	}
+	subnets := sorted(is.Subnets)
+	if want.Ipv6 { // the managers choose that subnet
+		differ("enable_ipv6", slices.ContainsFunc(subnets, isIPv6), true)
+		subnets = slices.DeleteFunc(subnets, isIPv6)
+	}
 	if len(want.Subnets) > 0 {
-		differ("subnet", sorted(is.Subnets), sorted(want.Subnets))
+		differ("subnet", subnets, sorted(want.Subnets))
 	}
 	if slices.ContainsFunc(want.Gateways, func(g string) bool { return g != "" && !slices.Contains(is.Gateways, g) }) {
 		differ("gateway", is.Gateways, want.Gateways)
 	}
 	differ("ip_range", sorted(is.IpRanges), sorted(want.IpRanges))
-	labels := map[string]string{}
-	maps.Copy(labels, is.Labels)
-	maps.Copy(labels, want.Labels)
-	for _, k := range slices.Sorted(maps.Keys(labels)) {
-		differ("labels."+k, text("", is.Labels[k]), text("", want.Labels[k]))
+	return out
+}
+
+// labelDifferences lists how a network's labels differ from those of a file. They have no effect on its traffic.
+func labelDifferences(is, want map[string]string) (out []string) {
+	all := map[string]string{}
+	maps.Copy(all, is)
+	maps.Copy(all, want)
+	for _, k := range slices.Sorted(maps.Keys(all)) {
+		if is[k] != want[k] {
+			out = append(out, fmt.Sprintf("labels.%s: %s -> %s", k, text("", is[k]), text("", want[k])))
+		}
 	}
 	return out
 }

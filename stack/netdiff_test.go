@@ -22,7 +22,9 @@ func TestNetworkDifferences(t *testing.T) {
 		{func(r request) { r.Options = map[string]string{"encrypted": "false", "icc": "false"} }, "icc: true -> false; encrypted: true -> false"},
 		{func(r request) { r.Subnets = []string{"10.9.0.0/24"} }, "subnet: [10.0.1.0/24] -> [10.9.0.0/24]"},
 		{func(r request) { r.Subnets, r.Gateways = is.Subnets, []string{"10.0.1.9"} }, "gateway: [10.0.1.1] -> [10.0.1.9]"},
-		{func(r request) { r.Policy, r.Labels = "deny", map[string]string{"a": "b"} }, "policy: allow -> deny; labels.a: - -> b"},
+		{func(r request) { r.Policy, r.Labels = "deny", map[string]string{"a": "b"} }, "policy: allow -> deny"},
+		{func(r request) { r.Ipv6 = true }, "enable_ipv6: false -> true"},
+		{func(r request) { r.Subnets, r.Ipv6 = is.Subnets, true }, "enable_ipv6: false -> true"},
 	} {
 		want := &shoalv1.CreateNetworkRequest{Driver: "overlay"}
 		c.change(want)

@@ -37,6 +37,8 @@ type Objects struct {
 	// DependsOn lists the services that each service waits for, by full names. It has no cycles, and names
 	// only members of Services.
 	DependsOn map[string][]Dependency `json:",omitempty"`
+
+	file *File // nil if they aren't of stack files
 }
 
 // Blob is a secret or a config.
@@ -94,7 +96,7 @@ func (f *File) Objects(stack string) (*Objects, error) {
 	if f.Project == nil {
 		return nil, errors.New("the files were read without their variables: read them again to deploy them")
 	}
-	out := &Objects{Stack: stack}
+	out := &Objects{Stack: stack, file: f}
 	if err := f.networks(out); err != nil {
 		return nil, err
 	}

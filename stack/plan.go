@@ -35,6 +35,9 @@ type Settings struct {
 	Auth func(image string) (string, error)
 	// Import leaves what exists as it is, and passes over what can't be made.
 	Import bool
+	// NewMeaning accepts the changes that follow from lines which earlier versions read differently. Without it,
+	// such lines fail the plan.
+	NewMeaning bool
 }
 
 // What a [Change] does.
@@ -171,7 +174,13 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	if err != nil {
 		return nil, err
 	}
+	if err := p.checkMeaning(ctx, now); err != nil {
+		return p, err
+	}
 	var errs []error
+	if o.file != nil {
+		errs = append(errs, o.file.externalPolicies(o.Stack, now))
+	}
 	add := func(ch Change, err error) {
 		switch {
 		case err != nil && s.Import:
@@ -203,10 +212,11 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 			add(Change{Kind: "service", Name: v.Spec.Name}, err)
 		}
 	}
-	errs = append(errs, p.others(now), p.dependencies())
+	errs = append(errs, p.others(now), p.dependencies(), p.checkVolumes(ctx, now))
 	if err := joined(errs...); err != nil {
 		return p, err
 	}
+	p.warnOfData(now)
 	p.handOver(now)
 	p.arrange()
 	return p, p.check(ctx, now)
@@ -352,9 +362,8 @@ func (c cluster) has(n Need) error {
 	return fmt.Errorf("%s%s %s does not exist: create it with '%s'", at, n.Kind, n.Name, how)
 }
 
-// blob compares a secret or config with the one that is there. The managers compare the data
-// of secrets, which they show to nobody; they change nothing if the labels are the same. A new
-// version takes the place of the present one in now.
+// blob compares a secret or config with the one that is there. A new version takes the place of
+// the present one in now.
 func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 	is := now.blobs(b.Kind)[b.Name]
 	ch, err := p.existing(string(b.Kind), b.Name, is != nil, is.GetLabels())
@@ -367,11 +376,10 @@ func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 	if err := api.ToBlob(b.message()).Validate(); err != nil || is == nil {
 		return ch, err
 	}
-	_, err = p.c.Control.UpdateBlob(ctx, connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(b.Kind), Ref: is.Id, Labels: is.Labels, Data: b.Data}))
-	if connect.CodeOf(err) == connect.CodeInvalidArgument {
-		ch.Fields = append(ch.Fields, "data")
-	} else if err != nil {
+	if same, err := p.hasData(ctx, is, b); err != nil {
 		return ch, err
+	} else if !same {
+		ch.Fields = append(ch.Fields, "data")
 	}
 	if is.Templating != b.Template {
 		ch.Fields = append(ch.Fields, "template driver")
@@ -397,6 +405,17 @@ func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 		ch.Action = Update
 	}
 	return ch, nil
+}
+
+// hasData reports whether a secret or config has the data of b. The managers compare the data, which they show to
+// nobody. They change nothing, because the labels are the same.
+func (p *Plan) hasData(ctx context.Context, is *shoalv1.Blob, b Blob) (bool, error) {
+	req := &shoalv1.UpdateBlobRequest{Kind: string(b.Kind), Ref: is.Id, Labels: is.Labels, Data: b.Data}
+	_, err := p.c.Control.UpdateBlob(ctx, connect.NewRequest(req))
+	if connect.CodeOf(err) == connect.CodeInvalidArgument {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (b Blob) message() *shoalv1.Blob {
@@ -526,6 +545,9 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	}
 	if auth != "" {
 		out.Task.RegistryAuth = auth
+	}
+	if p.objects.file != nil {
+		out.Docker = marked(out.Docker)
 	}
 	if p.level < docker.PostedLevel {
 		out.Docker = ""

@@ -348,6 +348,11 @@ func FuzzLoad(f *testing.F) {
 				_, err = file.Config()
 			}
 			if err == nil && !raw {
+				if former := file.formerObjects(t.Context(), "shop"); former != nil {
+					for _, v := range former.Services {
+						fileFacts(v)
+					}
+				}
 				_, err = file.Objects("shop")
 			}
 			if err != nil && !strings.HasPrefix(err.Error(), "shop.yml") && !strings.HasPrefix(err.Error(), "more.yml") {

@@ -120,8 +120,12 @@ func extensions(m map[string]any) types.Extensions {
 
 // enabled reports whether a service with some profiles is deployed.
 func (r *reader) enabled(profiles []any) bool {
-	text, _ := r.vars.lookup("COMPOSE_PROFILES")
-	chosen := strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ' ' })
 	return len(profiles) == 0 ||
-		slices.ContainsFunc(chosen, func(p string) bool { return p == "*" || slices.Contains(profiles, any(p)) })
+		slices.ContainsFunc(r.profiles(), func(p string) bool { return p == "*" || slices.Contains(profiles, any(p)) })
+}
+
+// profiles returns the profiles that the user has chosen.
+func (r *reader) profiles() []string {
+	text, _ := r.vars.lookup("COMPOSE_PROFILES")
+	return strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ' ' })
 }

@@ -40,6 +40,7 @@ type expansion struct {
 	unset    map[string]bool // variables without a value and without a default
 	fromFile map[string]bool // variables that .env gave their values
 	warnings []string
+	noted    map[*yaml.Node]string // see source.surprises
 }
 
 // layers returns the documents of a file. If the user named the file and 'docker stack' accepts it, Docker's
@@ -58,7 +59,7 @@ func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
 			if len(e.fromFile) > 0 {
 				r.warn("%s: taken from .env, which 'docker stack' doesn't read: %s", s.name, names(e.fromFile))
 			}
-			s.docs = s.docs[:1]
+			s.docs, s.unread = s.docs[:1], s.docs[1:]
 			return []*layer{r.accept(e)}, nil
 		}
 	}
@@ -86,7 +87,8 @@ func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
 func names(set map[string]bool) string { return strings.Join(slices.Sorted(maps.Keys(set)), ", ") }
 
 func (r *reader) expand(l layer, doc *yaml.Node) (*expansion, error) {
-	e := &expansion{layer: l, raw: r.raw, budget: r.budget, unset: map[string]bool{}, fromFile: map[string]bool{}}
+	e := &expansion{layer: l, raw: r.raw, budget: r.budget, unset: map[string]bool{}, fromFile: map[string]bool{},
+		noted: map[*yaml.Node]string{}}
 	v, err := e.value(doc, nil)
 	e.model, _ = v.(map[string]any)
 	delete(e.model, "version") // every version is read alike
@@ -97,6 +99,7 @@ func (r *reader) expand(l layer, doc *yaml.Node) (*expansion, error) {
 func (r *reader) accept(e *expansion) *layer {
 	r.budget = e.budget
 	maps.Copy(r.unset, e.unset)
+	maps.Copy(e.surprises, e.noted)
 	for _, w := range e.warnings {
 		r.warn("%s", w)
 	}
@@ -197,7 +200,8 @@ func (e *expansion) scalar(n *yaml.Node, path []string) (v any, err error) {
 }
 
 func (e *expansion) warn(n *yaml.Node, format string, args ...any) {
-	e.warnings = append(e.warnings, e.at(n)+": "+fmt.Sprintf(format, args...))
+	e.noted[n] = fmt.Sprintf(format, args...)
+	e.warnings = append(e.warnings, e.at(n)+": "+e.noted[n])
 }
 
 // plainRE finds variables that are empty when they are not set.
@@ -216,6 +220,9 @@ var surprises = []struct {
 		"as in 'docker stack': remove the hyphen"},
 }
 
+// projectVariable is the variable that Compose's loader sets itself.
+const projectVariable = "COMPOSE_PROJECT_NAME"
+
 // dockerRE finds the variables that Docker knows.
 var dockerRE = regexp.MustCompile(`\$\{[A-Za-z_]\w*(:?[-?][^}]*)?\}|\$[A-Za-z_]`)
 
@@ -224,6 +231,9 @@ func (e *expansion) substitute(n *yaml.Node, text string) (out string, err error
 	var failed error
 	lookup := func(name string) (string, bool) {
 		value, ok := e.vars.lookup(name)
+		if name == projectVariable {
+			e.noted[n] = "$" + name + " is no longer set to the word " + projectName + ": write that word in its place"
+		}
 		if e.vars.onlyInFile(name) {
 			e.fromFile[name] = true
 		}

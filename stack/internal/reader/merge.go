@@ -39,6 +39,7 @@ func (r *reader) merge(layers []*layer) (map[string]any, error) {
 			if !slices.Contains(sections, key) {
 				out[key] = v
 			} else if key != "services" && len(mapAt(v)) > 0 {
+				r.warnOfReplacing(l, key, mapAt(out, key))
 				maps.Copy(madeAt(out, key), mapAt(v)) // as in Docker, a later definition replaces the whole object
 			}
 		}
@@ -57,6 +58,22 @@ func (r *reader) merge(layers []*layer) (map[string]any, error) {
 		madeAt(out, "services")[name] = s
 	}
 	return out, nil
+}
+
+// weighty are the keys of top-level objects that select other data, or open a network, when they are lost.
+var weighty = [][]string{{"name"}, {"external"}, {"internal"}, {"driver_opts", "policy"}, {"driver_opts", "encrypted"}}
+
+// warnOfReplacing warns where a layer's definition in a section replaces an earlier one that has a weighty key.
+func (r *reader) warnOfReplacing(l *layer, section string, earlier map[string]any) {
+	later := mapAt(l.model, section)
+	for _, name := range slices.Sorted(maps.Keys(later)) {
+		for _, path := range weighty {
+			if was := Get(earlier[name], path...); was != nil && was != false && Get(later[name], path...) == nil {
+				r.warn("%s: %s.%s replaces the earlier definition as a whole, as in 'docker stack': repeat %s here to keep it",
+					l.place(section, name), section, name, strings.Join(path, "."))
+			}
+		}
+	}
 }
 
 // mergeService returns a service as the layers that have it define it together.

@@ -6,6 +6,7 @@
 //
 // Each document of a file becomes a layer (expand.go), gets its long forms (forms.go), and takes in the files that
 // it names (include.go). The layers are merged (merge.go), and the result is bound to types (bind.go).
+// former.go reads the same files as the first released versions did.
 package reader
 
 import (
@@ -35,6 +36,9 @@ type Stack struct {
 	Sources  Sources
 	Notes    []Note
 	Warnings []string
+
+	dir  string // see reader
+	vars *variables
 }
 
 // reader has the state of one call of Read.
@@ -70,7 +74,7 @@ func Read(ctx context.Context, o Options, keys Keys) (*Stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Stack{Sources: r.sources, Notes: r.sources.notes(keys),
+	out := &Stack{Sources: r.sources, Notes: r.sources.notes(keys), dir: r.dir, vars: r.vars,
 		Docker: !slices.ContainsFunc(layers, func(l *layer) bool { return !l.docker })}
 	if out.Model, err = r.merge(layers); err != nil {
 		return nil, err

@@ -96,6 +96,7 @@ status is 0 only if all services run as the files say.`,
 	f.BoolVar(&s.Prune, "prune", false, "remove services that are no longer in the stack files")
 	f.BoolVar(&auth, "with-registry-auth", false, "send registry authentication details to the nodes")
 	f.StringVar(&s.Resolve, "resolve-image", stack.ResolveAlways, "when to ask registries for the digests of images: always, changed or never")
+	f.BoolVar(&s.NewMeaning, "new-meaning", false, "accept the changes from lines that earlier versions of Shoal read differently")
 	f.BoolVar(&dry, "dry-run", false, "show the changes without making them")
 	f.BoolVarP(&detach, "detach", "d", false, "exit after the last change instead of waiting for the services to converge (conditions in depends_on are still waited for)")
 	f.DurationVar(&timeout, "timeout", 0, "how long to wait for each service (default: until it has made no progress for 2m)")
