@@ -43,7 +43,7 @@ lint() {
   check golangci-lint plain nice -n 19 scripts/lint
 }
 
-suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat check cross install; }
+suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat check meaning cross install; }
 
 # in_turn COMMAND... runs one command at a time. Side by side they would compile the same packages.
 in_turn() { { flock 9 && "$@"; } 9>"$work/turn"; }
