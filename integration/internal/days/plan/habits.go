@@ -62,17 +62,24 @@ func update(g *generator) {
 func tune(g *generator) {
 	name, _ := g.service()
 	s := pick(g, Settings...)
-	g.command(name, "svc update %s %s", s.Flag, name)
+	g.command(name, "svc update %s%s %s", s.Flag, g.singleWriter(), name)
 	if s.Undo != "" {
 		g.later(func() { g.command(name, "svc update %s %s", s.Undo, name) })
 	}
 }
 
+// singleWriter returns flags that turn the lease of single writers on or off, or none. It goes by the number of the
+// release, and draws nothing.
+func (g *generator) singleWriter() string {
+	const on = " --single-writer=true --writer-lease=10s"
+	return []string{on, "", on, " --single-writer=false"}[g.release%4]
+}
+
 func badRelease(g *generator) {
 	name, _ := g.service()
 	action := pick(g, "pause", "rollback")
-	g.command(name, "svc update --env-add=SICK=1 --env-add=RELEASE=r%d --health-start-period=100ms --update-failure-action=%s %s",
-		g.nextRelease(), action, name)
+	g.command(name, "svc update --env-add=SICK=1 --env-add=RELEASE=r%d --health-start-period=100ms --update-failure-action=%s%s %s",
+		g.nextRelease(), action, g.singleWriter(), name)
 	if action == "pause" {
 		g.later(func() {
 			if g.oneIn(2) {

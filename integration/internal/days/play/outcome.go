@@ -167,6 +167,9 @@ func (t *turn) checkFlags(name string, was, is service) {
 			t.want(name, "kept", slices.ContainsFunc(is.programs, func(o program) bool { return o.task == p.task }), false)
 		}
 	}
+	if on := t.Flag("single-writer"); on != "" {
+		t.want(name, "single-writer", spec.GetTask().GetSingleWriter(), on)
+	}
 	spec = proto.CloneOf(spec)
 	spec.Docker = "" // what Docker's client once posted
 	text, _ := json.Marshal(spec)
