@@ -113,18 +113,28 @@ func (out facts) add(field string, v any) {
 			}
 		}
 	case []any:
-		for i, e := range v {
-			switch {
-			case !slices.Contains(orderedFields, field):
-				out[fact{key: key, item: text("", e)}] = present
-			case field == "task.command" || field == "task.entrypoint" || !slices.Contains(v[:i], e): // a repeated server has no effect
-				out[fact{key: key}] = strings.TrimPrefix(out[fact{key: key}]+" "+jsonText(e), " ")
-			}
-		}
+		out.addList(field, v)
 	default:
 		if value := text(field, v); value != "-" {
 			out[fact{key: key, field: field}] = value
 		}
+	}
+}
+
+// addList adds a fact for each item of a list, or one fact for a list whose order counts.
+func (out facts) addList(field string, list []any) {
+	key, ordered := fileKey(field), slices.Contains(orderedFields, field)
+	var items []string
+	seen := map[string]bool{}
+	for _, e := range list {
+		if item := jsonText(e); !ordered {
+			out[fact{key: key, item: text("", e)}] = present
+		} else if key == "command" || key == "entrypoint" || !seen[item] { // a repeated server has no effect
+			items, seen[item] = append(items, item), true
+		}
+	}
+	if len(items) > 0 {
+		out[fact{key: key}] = strings.Join(items, " ")
 	}
 }
 

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"runtime"
 	"strings"
 	"testing"
 
@@ -97,4 +98,19 @@ func running(t *testing.T, of files, by int) cluster {
 		now.services[s.Name] = &shoalv1.Service{Spec: api.ServiceSpec(s)}
 	}
 	return now
+}
+
+// TestFactsOfLongLists: the work of a list is linear, which its allocated bytes show.
+func TestFactsOfLongLists(t *testing.T) {
+	list := make([]any, 20_000)
+	for i := range list {
+		list[i] = "word"
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	facts{}.addList("task.command", list)
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; used > 100<<20 {
+		t.Errorf("%d words took %d MiB", len(list), used>>20)
+	}
 }
