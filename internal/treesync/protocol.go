@@ -2,20 +2,26 @@
 // The source may change during all rounds but the last.
 //
 // In a round the [Receiver] lists its files, with a hash of each block. [Send] then walks the source, and sends the
-// blocks that differ. It doesn't read a file whose inode hasn't changed since the receiver got it. The receiver reads
-// back what it writes, and compares each file's hashes with the sender's.
+// blocks that differ. It skips a file only if nobody had it open for writing when the receiver got it, and its inode
+// hasn't changed since. The receiver reads back what it writes, and compares each file's hashes with the sender's.
 //
-// Owners, modes, times, hard and symbolic links, devices, holes and extended attributes are kept. Neither side
-// follows a link, and no name leads out of the directory.
+// Owners, modes, times, hard and symbolic links, devices, holes, extended attributes and inode flags are kept, or the
+// round fails. Neither side follows a link, and no name leads out of the directory.
+//
+// Either side may be of an older version, which knows no key for the hashes and no inode flags.
 package treesync
 
 import (
+	"crypto/aes"
+	"crypto/cipher"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/inodeflags"
 )
 
 const (
@@ -27,12 +33,29 @@ const (
 	maxList = 4 << 30
 )
 
-// hash is the start of a block's SHA-256. The zero value matches no block.
+// hash identifies the bytes of a block. The zero value matches no block.
 type hash [16]byte
 
+// hashOf returns the start of the SHA-256, for the other side of an older version.
 func hashOf(b []byte) hash {
 	sum := sha256.Sum256(b)
 	return hash(sum[:len(hash{})])
+}
+
+// keyedHash returns a function that computes GMAC, which is several times as fast as SHA-256. Only the two sides know
+// the key and see the hashes, so nobody can choose two blocks that have the same. It returns hashOf where the process's
+// FIPS mode forbids GMAC.
+func keyedHash(key []byte) (_ func([]byte) hash, keyed bool) {
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return hashOf, false
+	}
+	gcm, err := cipher.NewGCM(block)
+	if err != nil {
+		return hashOf, false
+	}
+	nonce := make([]byte, gcm.NonceSize())
+	return func(b []byte) hash { return hash(gcm.Seal(nil, nonce, nil, b)) }, true
 }
 
 // blocks has the hashes of a file's blocks by their number. Holes have none.
@@ -66,6 +89,13 @@ type stamp struct {
 
 func stampOf(st *unix.Stat_t) stamp { return stamp{st.Ino, st.Size, st.Ctim, st.Mtim} }
 
+// atRest returns the stamp of a file that nobody has open for writing. Only such a stamp proves that the file stays as
+// it is, because a write sets the times when it begins. Older senders don't look for writers. A negative size tells
+// their stamps from these, and passes through older receivers.
+func atRest(st *unix.Stat_t) stamp { return stamp{st.Ino, ^st.Size, st.Ctim, st.Mtim} }
+
+func (s stamp) isAtRest() bool { return s.Size < 0 }
+
 // listed is a regular file that the receiver has. One without a path ends the list.
 type listed struct {
 	Path   string
@@ -73,11 +103,13 @@ type listed struct {
 	Blocks []byte
 	// Measure, at the end of the list, asks for the size of the source.
 	Measure bool
+	// Key, at the end of the list, is that of the hashes. Older receivers have none.
+	Key []byte
 }
 
 // Kinds of an [entry].
 const (
-	kindTotal    = iota + 1 // Size bytes are on the source's disk
+	kindTotal    = iota + 1 // the source's files have Size bytes, and take Disk
 	kindProgress            // Size of them have been handled
 	kindEnter               // the entries up to kindLeave are in the directory Name; the first one is the root
 	kindLeave               // the directory has Meta, and no other names than those sent
@@ -101,4 +133,9 @@ type entry struct {
 	Meta   *meta
 	Stamp  stamp
 	Sum    hash
+	Disk   usage
+	Flags  inodeflags.Flags // of kindEnter and kindFile
+	// The first entry is of kindProgress, except from older senders. It says whether the hashes use the receiver's
+	// key, and whether the round is the last.
+	Keyed, Last bool
 }

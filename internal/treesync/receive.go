@@ -3,6 +3,7 @@ package treesync
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/gob"
 	"errors"
 	"fmt"
@@ -12,12 +13,10 @@ import (
 	"path"
 	"strings"
 
-	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
-)
 
-// spare is how many bytes a copy must leave free on its disk.
-const spare = 64 << 20
+	"github.com/shoalnet/shoal/internal/inodeflags"
+)
 
 var errProtocol = errors.New("the sender's message makes no sense")
 
@@ -39,6 +38,10 @@ type Receiver struct {
 	// Progress is told how many of the source's bytes a round has handled, and how many there are. It may be nil.
 	Progress func(done, total int64)
 
+	temporary bool // see Mirror
+
+	key   []byte
+	keyed func([]byte) hash
 	tree  *folder // nil: Dir wasn't read yet
 	total int64   // 0: not measured yet
 }
@@ -47,12 +50,14 @@ type Receiver struct {
 type folder struct {
 	folders map[string]*folder
 	files   map[string]*file
+	locks   inodeflags.Flags // that it gets in the last round
 }
 
 type file struct {
 	stamp  stamp // of the source's file, if this one is complete
 	size   int64
 	blocks blocks
+	locks  inodeflags.Flags // that it gets in the last round
 }
 
 func newFolder() *folder { return &folder{folders: map[string]*folder{}, files: map[string]*file{}} }
@@ -62,6 +67,17 @@ func (r *Receiver) Resume(ctx context.Context) error {
 	if r.tree != nil {
 		return nil
 	}
+	if r.key == nil {
+		r.key = make([]byte, 16)
+		_, _ = rand.Read(r.key) // never fails
+		var ok bool
+		if r.keyed, ok = keyedHash(r.key); !ok {
+			r.key = []byte{0} // no key, but not an older receiver
+		}
+	}
+	if err := inodeflags.Unlock(r.Dir); err != nil {
+		return &DiskError{err}
+	}
 	root, err := os.Open(r.Dir)
 	if err != nil {
 		return &DiskError{err}
@@ -69,6 +85,9 @@ func (r *Receiver) Resume(ctx context.Context) error {
 	defer root.Close()
 	tree, buf := newFolder(), make([]byte, blockSize)
 	err = walk(ctx, root, func(dir *os.File, path []string, st *unix.Stat_t) error {
+		if !isType(st.Mode, unix.S_IFREG) {
+			return nil
+		}
 		in, name := tree, path[len(path)-1]
 		for _, parent := range path[:len(path)-1] {
 			if in.folders[parent] == nil {
@@ -82,8 +101,8 @@ func (r *Receiver) Resume(ctx context.Context) error {
 		}
 		defer f.Close()
 		in.files[name] = &file{size: st.Size, blocks: blocks{}}
-		return scan(ctx, f, st, buf, func(index int64, data []byte) error {
-			in.files[name].blocks[index] = hashOf(data)
+		return scan(ctx, f, st, 0, blockCount(st.Size), buf, func(index int64, data []byte) error {
+			in.files[name].blocks[index] = r.keyed(data)
 			return nil
 		})
 	})
@@ -103,7 +122,7 @@ func (r *Receiver) Round(ctx context.Context, in io.Reader, out io.Writer) (writ
 	}
 	w := bufio.NewWriterSize(out, blockSize)
 	enc := gob.NewEncoder(w)
-	if err := errors.Join(r.tree.list(enc, "."), enc.Encode(listed{Measure: r.total == 0}), w.Flush()); err != nil {
+	if err := errors.Join(r.tree.list(enc, "."), enc.Encode(listed{Measure: r.total == 0, Key: r.key}), w.Flush()); err != nil {
 		return 0, err
 	}
 	root, err := os.OpenRoot(r.Dir)
@@ -116,7 +135,7 @@ func (r *Receiver) Round(ctx context.Context, in io.Reader, out io.Writer) (writ
 		return 0, &DiskError{err}
 	}
 	defer dir.Close()
-	x := &round{Receiver: r, ctx: ctx, root: root, in: bufio.NewReader(in), buf: make([]byte, blockSize)}
+	x := &round{Receiver: r, ctx: ctx, root: root, in: bufio.NewReader(in), buf: make([]byte, blockSize), hash: hashOf}
 	x.dec = gob.NewDecoder(x.in)
 	err = x.all(dir)
 	if link := (linkError{}); errors.As(err, &link) {
@@ -143,17 +162,6 @@ func (f *folder) list(enc *gob.Encoder, dir string) error {
 	return nil
 }
 
-// bytes returns about how much of the disk the files take.
-func (f *folder) bytes() (n int64) {
-	for _, file := range f.files {
-		n += min(file.size, int64(len(file.blocks))*blockSize)
-	}
-	for _, sub := range f.folders {
-		n += sub.bytes()
-	}
-	return n
-}
-
 // round is the state of one Round.
 type round struct {
 	*Receiver
@@ -163,6 +171,8 @@ type round struct {
 	dec     *gob.Decoder
 	buf     []byte
 	written int64
+	hash    func([]byte) hash // the sender's
+	last    bool
 }
 
 // next returns the next entry that isn't about progress.
@@ -174,6 +184,9 @@ func (r *round) next() (entry, error) {
 		}
 		if e.Kind != kindProgress {
 			return e, nil
+		}
+		if r.last = r.last || e.Last; e.Keyed {
+			r.hash = r.keyed
 		}
 		r.tell(e.Size)
 	}
@@ -188,7 +201,7 @@ func (r *round) tell(done int64) {
 func (r *round) all(dir *os.File) error {
 	e, err := r.next()
 	if err == nil && e.Kind == kindTotal {
-		if err := hasRoom(dir, e.Size-r.tree.bytes()); err != nil {
+		if err := r.hasRoomForAll(dir, e); err != nil {
 			return err
 		}
 		r.total = e.Size
@@ -200,8 +213,23 @@ func (r *round) all(dir *os.File) error {
 	if e.Kind != kindEnter {
 		return errProtocol
 	}
+	if len(r.tree.files)+len(r.tree.folders) == 0 {
+		_ = applyEarlyFlags(dir, e.Flags) // the directory's end checks them
+	}
 	if err := r.directory(dir, ".", r.tree, 0); err != nil {
 		return err
+	}
+	if r.temporary {
+		return nil
+	}
+	if r.last {
+		locked, err := r.tree.lock(dir, ".")
+		if locked {
+			r.tree = nil // Resume unlocks the copy for a further round
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if err := unix.Syncfs(int(dir.Fd())); err != nil {
 		return fmt.Errorf("write the copy to the disk: %w", err)
@@ -210,19 +238,14 @@ func (r *round) all(dir *os.File) error {
 	return nil
 }
 
-// hasRoom fails if the copy would fill its disk, which other programs need, too.
-func hasRoom(dir *os.File, need int64) error {
-	var fs unix.Statfs_t
-	if err := unix.Fstatfs(int(dir.Fd()), &fs); err != nil {
+// hasRoomForAll fails if the disk has no room for what the copy still lacks of the source.
+func (r *round) hasRoomForAll(dir *os.File, total entry) error {
+	_, have, err := measure(r.ctx, dir, func() error { return nil })
+	if err != nil {
 		return err
 	}
-	free := int64(fs.Bavail) * int64(fs.Bsize)
-	keep := min(spare, int64(fs.Blocks)*int64(fs.Bsize)/20)
-	if fs.Blocks > 0 && need > 0 && need > free-keep {
-		return fmt.Errorf("%w: the copy needs %s, and %s are free", unix.ENOSPC,
-			units.BytesSize(float64(need)+float64(keep)), units.BytesSize(float64(free)))
-	}
-	return nil
+	// An older sender tells only the size.
+	return hasRoom(dir, usage{max(total.Disk.Bytes, total.Size) - have.Bytes, total.Disk.Inodes - have.Inodes})
 }
 
 // directory applies the entries up to the end of a directory.
@@ -234,15 +257,20 @@ func (r *round) directory(dir *os.File, full string, in *folder, depth int) erro
 			return err
 		}
 		if e.Kind == kindLeave {
-			return named(full, leave(dir, in, seen, e.Meta))
+			return named(full, r.leave(dir, in, seen, e.Meta))
 		}
 		if e.Name == "" || e.Name == "." || e.Name == ".." || strings.ContainsAny(e.Name, "/\x00") || seen[e.Name] {
 			return errProtocol
 		}
 		seen[e.Name] = true
+		if e.Kind != kindSame {
+			if err := hasRoomForName(dir, e.Name); err != nil {
+				return named(path.Join(full, e.Name), err)
+			}
+		}
 		switch full := path.Join(full, e.Name); e.Kind {
 		case kindEnter:
-			err = r.enter(dir, e.Name, full, in, depth+1)
+			err = r.enter(dir, e, full, in, depth+1)
 		case kindSame:
 			if in.files[e.Name] == nil {
 				err = errProtocol
@@ -272,11 +300,12 @@ func remove(dir *os.File, in *folder, name string) error {
 	return os.RemoveAll(at(dir, name))
 }
 
-func (r *round) enter(parent *os.File, name, full string, in *folder, depth int) error {
+func (r *round) enter(parent *os.File, e entry, full string, in *folder, depth int) error {
 	if depth > MaxDepth {
 		return errProtocol
 	}
-	if in.folders[name] == nil {
+	name, isNew := e.Name, in.folders[e.Name] == nil
+	if isNew {
 		if err := errors.Join(remove(parent, in, name), unix.Mkdirat(int(parent.Fd()), name, 0o700)); err != nil {
 			return named(full, err)
 		}
@@ -287,13 +316,22 @@ func (r *round) enter(parent *os.File, name, full string, in *folder, depth int)
 		return named(full, err)
 	}
 	defer dir.Close()
+	if isNew && !r.temporary {
+		if err := applyEarlyFlags(dir, e.Flags); err != nil {
+			return named(full, err)
+		}
+	}
 	return r.directory(dir, full, in.folders[name], depth)
 }
 
 // leave removes the names that the source no longer has, and completes the directory.
-func leave(dir *os.File, in *folder, seen map[string]bool, m *meta) error {
-	names, err := dir.Readdirnames(-1)
+func (r *round) leave(dir *os.File, in *folder, seen map[string]bool, m *meta) error {
+	again, err := open(dir, ".", unix.O_DIRECTORY) // Btrfs lists only the names that were there when it was opened
 	if err != nil {
+		return err
+	}
+	names, err := again.Readdirnames(-1)
+	if err := errors.Join(err, again.Close()); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -306,7 +344,11 @@ func leave(dir *os.File, in *folder, seen map[string]bool, m *meta) error {
 	for name := range seen {
 		return fmt.Errorf("%s is missing in the copy", name)
 	}
-	return m.apply(at(dir, "."), unix.S_IFDIR)
+	if err := m.apply(at(dir, "."), unix.S_IFDIR); err != nil || r.temporary {
+		return err
+	}
+	in.locks = m.Flags & inodeflags.Locks
+	return applyFlags(dir, m.Flags)
 }
 
 func (r *round) link(dir *os.File, full string, in *folder, e entry) error {
@@ -354,20 +396,35 @@ func (r *round) file(dir *os.File, in *folder, head entry) error {
 	}
 	defer f.Close()
 	in.files[head.Name], have.stamp = have, stamp{}
+	if flags&unix.O_CREAT != 0 && head.Flags != 0 {
+		if err := applyEarlyFlags(f, head.Flags); err != nil {
+			return err
+		}
+	}
 	if err := have.resize(f, head.Size); err != nil {
 		return err
 	}
+	before := r.written
 	for {
 		e, err := r.next()
 		if err != nil {
 			return err
 		}
 		if e.Kind == kindEnd {
-			if hashOf(have.blocks.pack()) != e.Sum {
+			if r.hash(have.blocks.pack()) != e.Sum {
 				return errors.New("the copy differs from the source: check the disks of both nodes")
 			}
-			have.stamp = e.Stamp
-			return e.Meta.apply(at(dir, head.Name), unix.S_IFREG)
+			if e.Stamp.isAtRest() {
+				have.stamp = e.Stamp
+			}
+			if err := e.Meta.apply(at(dir, head.Name), unix.S_IFREG); err != nil || r.temporary {
+				return err
+			}
+			if r.written-before >= blockSize/2 {
+				_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only a hint
+			}
+			have.locks = e.Meta.Flags & inodeflags.Locks
+			return applyFlags(f, e.Meta.Flags)
 		}
 		if e.Index < 0 || e.Index >= blockCount(have.size) {
 			return errProtocol
@@ -415,21 +472,26 @@ func (r *round) block(f *os.File, have *file, index int64, data []byte, sparse b
 	}
 	offset := index * blockSize
 	_, had := have.blocks[index]
+	if !had || sparse {
+		if err := hasRoom(f, usage{Bytes: int64(len(data))}); err != nil {
+			return err
+		}
+	}
 	var err error
 	if sparse {
 		err = writeSparse(f, offset, data, had)
 	} else {
 		_, err = f.WriteAt(data, offset)
 	}
+	if err == nil && !r.temporary {
+		_, err = f.ReadAt(data, offset)
+	}
 	if err != nil {
 		return err
 	}
-	if _, err := f.ReadAt(data, offset); err != nil {
-		return err
-	}
-	have.blocks[index] = hashOf(data)
+	have.blocks[index] = r.hash(data)
 	r.written += int64(len(data))
-	if end := offset + blockSize; end%writeAhead == 0 {
+	if end := offset + blockSize; end%writeAhead == 0 && !r.temporary {
 		_ = unix.SyncFileRange(int(f.Fd()), end-writeAhead, writeAhead, unix.SYNC_FILE_RANGE_WRITE) // only a hint
 	}
 	return nil

@@ -75,10 +75,13 @@ func describe(t fataler, dir string) (out []string) {
 			must(t, err)
 			line += fmt.Sprintf(" %d bytes %x", len(b), sha256.Sum256(b))
 		}
+		if isType(st.Mode, unix.S_IFREG) || isType(st.Mode, unix.S_IFDIR) {
+			line += " flags " + flagsOf(t, path).String()
+		}
 		buf := make([]byte, 4096)
 		n, _ := unix.Llistxattr(path, buf)
 		for _, attr := range slices.Sorted(strings.SplitSeq(string(buf[:max(n, 0)]), "\x00")) {
-			if n, err := unix.Lgetxattr(path, attr, buf); err == nil {
+			if n, err := unix.Lgetxattr(path, attr, buf); err == nil && !hasPrefix(attr, "trusted.SGI_ACL_") {
 				line += fmt.Sprintf(" %s=%x", attr, buf[:n])
 			}
 		}
@@ -171,10 +174,8 @@ func TestSendsOnlyChanges(t *testing.T) {
 	must(t, os.WriteFile(still, noise(1, blockSize), 0o600), os.WriteFile(table, noise(2, 40*blockSize), 0o600))
 	f, err := os.OpenFile(table, os.O_RDWR, 0)
 	must(t, err)
-	defer f.Close()
 	mapped, err := unix.Mmap(int(f.Fd()), 0, 40*blockSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-	must(t, err)
-	defer func() { must(t, unix.Munmap(mapped)) }()
+	must(t, err, f.Close())
 	mapped[7*blockSize]++ // the page is dirty now, so the next write to it would change no time
 	settle(t, table)
 	want := func(r *Receiver, last bool, blocks int64) {
@@ -187,7 +188,7 @@ func TestSendsOnlyChanges(t *testing.T) {
 	want(r, false, 41)
 	mapped[7*blockSize]++
 	want(r, false, 1)
-	must(t, writeAt(table, []byte("x"), 20*blockSize), os.Chtimes(table, time.Unix(1, 0), time.Unix(1, 0)))
+	must(t, unix.Munmap(mapped), writeAt(table, []byte("x"), 20*blockSize), os.Chtimes(table, time.Unix(1, 0), time.Unix(1, 0)))
 	want(&Receiver{Dir: r.Dir}, true, 1)
 }
 

@@ -1,0 +1,216 @@
+package treesync
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/inodeflags"
+)
+
+// meta is what a file has beside its name and its contents.
+type meta struct {
+	Mode, UID, GID uint32
+	Device         uint64
+	Atime, Mtime   unix.Timespec
+	Attributes     map[string][]byte
+	Flags          inodeflags.Flags
+}
+
+// maxAttribute is Linux's limit for an attribute's value, and for the list of names.
+const maxAttribute = 64 << 10
+
+// attributeNames lists the extended attributes of a file.
+func attributeNames(path string) (names []string, err error) {
+	n, err := unix.Llistxattr(path, nil)
+	if errors.Is(err, unix.EOPNOTSUPP) || err == nil && n == 0 {
+		return nil, nil
+	}
+	buf := make([]byte, maxAttribute)
+	if err == nil {
+		n, err = unix.Llistxattr(path, buf)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for name := range strings.SplitSeq(string(buf[:n]), "\x00") {
+		if name != "" && !hasPrefix(name, "trusted.SGI_ACL_") { // XFS shows each access list under a second name
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+func hasPrefix(name string, prefixes ...string) bool {
+	for _, p := range prefixes {
+		if strings.HasPrefix(name, p) {
+			return true
+		}
+	}
+	return false
+}
+
+// ofMachine reports whether an attribute is a label of a security module, or a hint for one file system. The
+// receiver's machine has the last word on these: it may refuse them, and add its own.
+func ofMachine(name string) bool {
+	return hasPrefix(name, "security.selinux", "security.SMACK64", "security.apparmor", "security.ima", "security.evm", "btrfs.")
+}
+
+// forOldReceiver leaves out the attributes of the machine. It fails for all else that a receiver without a key would
+// refuse or drop.
+func (m *meta) forOldReceiver() error {
+	const advice = "the target's version of Shoal can't keep its %s: upgrade the target first"
+	for name := range m.Attributes {
+		if ofMachine(name) {
+			delete(m.Attributes, name)
+		} else if !hasPrefix(name, "user.", "trusted.", "system.posix_acl_") && name != "security.capability" {
+			return fmt.Errorf(advice, "attribute "+name)
+		}
+	}
+	if m.Flags&inodeflags.Behaviour != 0 {
+		return fmt.Errorf(advice, "flags "+m.Flags.String())
+	}
+	return nil
+}
+
+func readMeta(path string, st *unix.Stat_t) (*meta, error) {
+	m := &meta{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Device: uint64(st.Rdev), Atime: st.Atim, Mtime: st.Mtim}
+	names, err := attributeNames(path)
+	if err != nil || len(names) == 0 {
+		return m, err
+	}
+	m.Attributes = map[string][]byte{}
+	buf := make([]byte, maxAttribute)
+	for _, name := range names {
+		n, err := unix.Lgetxattr(path, name, buf)
+		if errors.Is(err, unix.ENODATA) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read attribute %s: %w", name, err)
+		}
+		m.Attributes[name] = bytes.Clone(buf[:n])
+	}
+	return m, nil
+}
+
+// readFlags adds the flags of a regular file or a directory.
+func (m *meta) readFlags(f *os.File) error {
+	flags, err := inodeflags.Get(f)
+	if err != nil {
+		return fmt.Errorf("read its flags: %w", err)
+	}
+	if flags&inodeflags.Verity != 0 {
+		return errors.New("a copy can't keep its protection by fs-verity: replace it with a plain copy first")
+	}
+	m.Flags = flags & (inodeflags.Behaviour | inodeflags.Hints)
+	return nil
+}
+
+// apply gives a file of the given type its owner, attributes, mode and times. A change of the owner clears set-user-ID
+// bits and capabilities, and an access list changes the mode, so the order matters.
+func (m *meta) apply(path string, kind uint32) error {
+	if m == nil || !isType(m.Mode, kind) {
+		return errProtocol
+	}
+	if err := unix.Lchown(path, int(m.UID), int(m.GID)); err != nil {
+		return fmt.Errorf("set its owner: %w", err)
+	}
+	if err := m.applyAttributes(path); err != nil {
+		return err
+	}
+	if kind != unix.S_IFLNK {
+		if err := unix.Chmod(path, m.Mode&0o7777); err != nil {
+			return fmt.Errorf("set its mode: %w", err)
+		}
+	}
+	if err := unix.UtimesNanoAt(unix.AT_FDCWD, path, []unix.Timespec{m.Atime, m.Mtime}, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return fmt.Errorf("set its times: %w", err)
+	}
+	return nil
+}
+
+func (m *meta) applyAttributes(path string) error {
+	had, err := attributeNames(path)
+	if err != nil {
+		return err
+	}
+	for _, name := range had { // of an earlier round, or inherited from the directory
+		// Each file on NFS has an attribute like system.nfs4_acl, which can't be removed.
+		fixed := ofMachine(name) || hasPrefix(name, "system.") && !hasPrefix(name, "system.posix_acl_")
+		if _, ok := m.Attributes[name]; !ok && !fixed {
+			if err := unix.Lremovexattr(path, name); err != nil {
+				return fmt.Errorf("remove its attribute %s: %w", name, err)
+			}
+		}
+	}
+	for name, value := range m.Attributes {
+		err := unix.Lsetxattr(path, name, value, 0)
+		if err != nil && (!ofMachine(name) || errors.Is(err, unix.ENOSPC)) {
+			return fmt.Errorf("set its attribute %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// applyEarlyFlags sets the flags that only an empty file or directory can get. A file system may refuse hints.
+func applyEarlyFlags(f *os.File, flags inodeflags.Flags) error {
+	for hints := flags & inodeflags.Hints; hints != 0; hints &= hints - 1 {
+		_ = inodeflags.Change(f, hints&-hints, flags)
+	}
+	return changeFlags(f, inodeflags.Casefold, flags)
+}
+
+// applyFlags sets all flags but the locks, which would keep the next round from changing the file. It only tries
+// those, so that a file system without them fails the first round.
+func applyFlags(f *os.File, flags inodeflags.Flags) error {
+	if flags&inodeflags.Hints != 0 {
+		if err := applyEarlyFlags(f, flags); err != nil {
+			return err
+		}
+	}
+	if err := changeFlags(f, inodeflags.Behaviour, flags); err != nil || flags&inodeflags.Locks == 0 {
+		return err
+	}
+	return changeFlags(f, inodeflags.Locks, 0)
+}
+
+func changeFlags(f *os.File, mask, flags inodeflags.Flags) error {
+	if err := inodeflags.Change(f, mask, flags); err != nil {
+		return fmt.Errorf("set its flags to %q (see chattr): %w", flags.String(), err)
+	}
+	return nil
+}
+
+// lock sets the locks of a directory of the copy, and of all below it. It reports whether there are any.
+func (f *folder) lock(dir *os.File, name string) (some bool, err error) {
+	own, err := open(dir, name, unix.O_DIRECTORY)
+	if err != nil {
+		return false, err
+	}
+	defer own.Close()
+	for name, file := range f.files {
+		if file.locks == 0 {
+			continue
+		}
+		some = true
+		locked, err := open(own, name, unix.O_RDONLY)
+		if err == nil {
+			err = errors.Join(changeFlags(locked, inodeflags.Locks, file.locks), locked.Close())
+		}
+		if err != nil {
+			return true, named(name, err)
+		}
+	}
+	for name, sub := range f.folders {
+		below, err := sub.lock(own, name)
+		if some = some || below; err != nil {
+			return some, named(name, err)
+		}
+	}
+	return some || f.locks != 0, changeFlags(own, inodeflags.Locks, f.locks)
+}
