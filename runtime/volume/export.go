@@ -18,15 +18,27 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // xattrPrefix begins the records of extended attributes in an archive (star(1), GNU tar).
 const xattrPrefix = "SCHILY.xattr."
 
-// keptAttr tells which extended attributes belong to a file's data, and not to its host.
+// keptAttr tells which extended attributes belong to a file's data, and not to its host's security modules or file
+// systems.
 func keptAttr(name string) bool {
-	return strings.HasPrefix(name, "user.") || name == "security.capability" || strings.HasPrefix(name, "system.posix_acl_")
+	begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	return slices.ContainsFunc([]string{"user.", "system.posix_acl_", "security.", "trusted."}, begins) &&
+		!slices.ContainsFunc([]string{"security.selinux", "security.SMACK64", "security.apparmor", "security.ima", "security.evm",
+			"trusted.overlay.", "trusted.SGI_"}, begins)
 }
+
+// The key of a record ends at "=", so an attribute's name is escaped as GNU tar does it.
+var (
+	escapeAttr   = strings.NewReplacer("%", "%25", "=", "%3D")
+	unescapeAttr = strings.NewReplacer("%25", "%", "%3D", "=")
+)
 
 // Export writes the files below dir as a tar archive (pax, with the holes of sparse files as
 // GNU tar writes them): owners, modes, links, times, extended attributes and devices.
@@ -126,8 +138,7 @@ func (e *exporter) write(name string, fi fs.FileInfo) error {
 	if !fi.IsDir() && !fi.Mode().IsRegular() {
 		return e.tw.WriteHeader(h)
 	}
-	// It may be another kind of file by now: one whose opening would wait, for instance.
-	f, err := e.root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
+	f, err := e.open(name)
 	if err != nil {
 		return gone(err)
 	}
@@ -149,6 +160,20 @@ func (e *exporter) write(name string, fi fs.FileInfo) error {
 		return e.copy(e.tw, f, span{0, h.Size})
 	}
 	return e.sparse(h, f, parts)
+}
+
+// leaseWait is how long a program may take to give up its lease on a file. By default the kernel ends it after 45 s.
+const leaseWait = 2 * time.Minute
+
+// open opens a file, which may be of another kind by now: one whose opening would wait, for instance. It waits only
+// for the holder of a lease, whom the first try asks to give that up.
+func (e *exporter) open(name string) (*os.File, error) {
+	for limit := time.Now().Add(leaseWait); ; {
+		f, err := e.root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
+		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(limit) || !sleep.For(e.ctx, time.Millisecond) {
+			return f, err
+		}
+	}
 }
 
 // gone is no error if a file was removed while it was looked at.
@@ -210,7 +235,7 @@ func attributes(f *os.File) (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("attribute %s: %w", name, err)
 		}
-		out[xattrPrefix+name] = string(value[:n])
+		out[xattrPrefix+escapeAttr.Replace(name)] = string(value[:n])
 	}
 	return out, nil
 }

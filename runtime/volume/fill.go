@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/inodeflags"
 )
 
 // Filler copies what a volume is to begin with into the empty directory to, whose owner, mode
@@ -128,7 +129,7 @@ func finish(aside, to string) error {
 			return err
 		}
 		for _, n := range old {
-			if err := os.RemoveAll(filepath.Join(to, n)); err != nil {
+			if err := inodeflags.RemoveAll(filepath.Join(to, n)); err != nil {
 				return err
 			}
 		}

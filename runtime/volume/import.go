@@ -269,7 +269,7 @@ func setAttributes(dir int, base string, records map[string]string) error {
 			}
 			defer unix.Close(fd)
 		}
-		if err := unix.Fsetxattr(fd, name, []byte(v), 0); err != nil {
+		if err := unix.Fsetxattr(fd, unescapeAttr.Replace(name), []byte(v), 0); err != nil {
 			return fmt.Errorf("set its attribute %s: %w", name, err)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/inodeflags"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -57,7 +58,7 @@ func removeAll(dir string) error {
 	if len(in) > 0 {
 		return fmt.Errorf("can't remove %s, because %s is mounted in it: unmount it first", dir, in[0].Mountpoint)
 	}
-	return os.RemoveAll(dir)
+	return inodeflags.RemoveAll(dir)
 }
 
 // mount mounts a volume that has options, if it isn't yet. The caller has its lock.

@@ -200,18 +200,34 @@ func (s *Store) Install(ctx context.Context, move, name string, labels map[strin
 
 // RemoveLeftover removes a volume if a move has fenced it or brought it here. It leaves any other volume alone.
 func (s *Store) RemoveLeftover(ctx context.Context, move, name string, users Users) error {
-	l, err := s.lock(ctx, name)
+	erase, err := s.DiscardLeftover(ctx, move, name, users)
 	if err != nil {
 		return err
 	}
+	return erase()
+}
+
+// DiscardLeftover is RemoveLeftover in two steps. When it returns, the volume is gone, also after a crash. Its files
+// take room until the caller has called erase, or until Sweep.
+func (s *Store) DiscardLeftover(ctx context.Context, move, name string, users Users) (erase func() error, err error) {
+	l, err := s.lock(ctx, name)
+	if err != nil {
+		return nil, err
+	}
 	defer s.unlock(name, l)
 	if s.MoveOf(name) != move {
-		return nil
+		return func() error { return nil }, nil
 	}
 	if err := s.unused(ctx, name, l, users); err != nil {
-		return err
+		return nil, err
 	}
-	return s.remove(name)
+	if erase, err = s.discard(name); err != nil {
+		return nil, err
+	}
+	if err := durable.SyncDir(s.Dir); err != nil {
+		return nil, errors.Join(err, erase())
+	}
+	return erase, nil
 }
 
 // Unstage removes the staged copies of all moves but the given ones.

@@ -12,6 +12,7 @@ type lock struct {
 	turn  chan struct{} // holds a token while somebody has it
 	wants int           // who has it or waits for it
 	holds int           // containers that are being made with the volume
+	uses  int           // counts the calls of Use
 }
 
 func (s *Store) lock(ctx context.Context, name string) (*lock, error) {
@@ -112,6 +113,9 @@ func (s *Store) Use(ctx context.Context, want Volume, fill Filler) (v Volume, re
 		}
 		return Volume{}, nil, err
 	}
+	s.mu.Lock()
+	l.uses++
+	s.mu.Unlock()
 	return v, s.hold(v.Name, l), nil
 }
 

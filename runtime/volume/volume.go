@@ -69,6 +69,8 @@ type Store struct {
 
 	mu    sync.Mutex // of records
 	locks map[string]*lock
+	// scratch has the names of the directories that Scratch has made, and that Sweep must leave.
+	scratch sync.Map
 }
 
 const (
@@ -312,29 +314,40 @@ func (s *Store) RemoveUnused(ctx context.Context, name string, users func(contex
 
 // remove takes a volume away whose lock the caller has.
 func (s *Store) remove(name string) error {
+	erase, err := s.discard(name)
+	if err != nil {
+		return err
+	}
+	return erase()
+}
+
+// discard takes a volume out of sight, and returns the function that deletes its files. The caller has its lock.
+func (s *Store) discard(name string) (erase func() error, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v, err := s.get(name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := unmount(s.data(name)); err != nil {
-		return fmt.Errorf("remove volume %s: %w", name, err)
+		return nil, fmt.Errorf("remove volume %s: %w", name, err)
 	}
 	// Out of sight at once: a crash half way leaves no volume with half its data.
 	gone, err := os.MkdirTemp(s.Dir, gonePrefix)
 	if err != nil {
-		return fmt.Errorf("remove volume %s: %w", name, err)
+		return nil, fmt.Errorf("remove volume %s: %w", name, err)
 	}
 	if err := os.Rename(s.path(name), filepath.Join(gone, name)); err != nil {
-		return fmt.Errorf("remove volume %s: %w", name, errors.Join(err, os.Remove(gone)))
+		return nil, fmt.Errorf("remove volume %s: %w", name, errors.Join(err, os.Remove(gone)))
 	}
 	s.tell("destroy", v)
-	_, err = s.unguard(name)
-	if err := errors.Join(removeAll(gone), err); err != nil {
-		return fmt.Errorf("remove volume %s: %w", name, err)
-	}
-	return nil
+	_, unguarded := s.unguard(name)
+	return func() error {
+		if err := errors.Join(removeAll(gone), unguarded); err != nil {
+			return fmt.Errorf("remove volume %s: %w", name, err)
+		}
+		return nil
+	}, nil
 }
 
 const (
@@ -350,6 +363,9 @@ func (s *Store) Sweep() error {
 	}
 	var errs []error
 	for _, e := range es {
+		if _, used := s.scratch.Load(e.Name()); used {
+			continue
+		}
 		if strings.HasPrefix(e.Name(), newPrefix) || strings.HasPrefix(e.Name(), gonePrefix) {
 			errs = append(errs, removeAll(filepath.Join(s.Dir, e.Name())))
 		}
