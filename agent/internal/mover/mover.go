@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -18,6 +19,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -57,7 +59,8 @@ type Mover struct {
 	wake chan struct{} // size 1
 	jobs sync.WaitGroup
 
-	imported sync.Map // names of volumes, until the managers have heard of their import
+	imported sync.Map     // names of volumes, until the managers have heard of their import
+	erasing  atomic.Int32 // counts the discarded volumes whose files are being deleted
 
 	fenceMu sync.Mutex // orders fencing with the removal of old marks; taken before mu
 
@@ -317,7 +320,7 @@ func (m *Mover) report(j *job, result string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if j.step.Result = result; err != nil {
-		j.step.Message = err.Error()
+		j.step.Message = prose.Sendable(err).Error()
 	}
 	m.kick()
 }

@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/internal/prose"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/internal/treesync"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -72,9 +73,9 @@ func sourceError(err error) error {
 	case err == nil || errors.As(err, &rpc):
 		return err
 	case errors.Is(err, context.Canceled), errors.Is(err, volume.ErrInUse):
-		return connect.NewError(connect.CodeUnavailable, err)
+		return connect.NewError(connect.CodeUnavailable, prose.Sendable(err))
 	}
-	return connect.NewError(connect.CodeFailedPrecondition, err)
+	return connect.NewError(connect.CodeFailedPrecondition, prose.Sendable(err))
 }
 
 // permitted reports whether the managers move the volume to the caller, and are in its phase. m.mu is held.
@@ -145,10 +146,14 @@ func (m *Mover) removeLeftover(ctx context.Context, j *job, v *shoalv1.VolumeMov
 		var err error
 		for _, name := range v.Volumes {
 			users := func(ctx context.Context) ([]string, error) { return m.cfg.Users(ctx, name, false) }
-			err = errors.Join(err, m.cfg.Store.RemoveLeftover(ctx, v.Id, name, users))
+			erase, failed := m.cfg.Store.DiscardLeftover(ctx, v.Id, name, users)
+			if err = errors.Join(err, failed); failed == nil {
+				m.erase(erase)
+			}
 		}
 		switch {
 		case err == nil:
+			m.awaitErased(ctx, eraseWait)
 			m.report(j, state.StepRemoved, nil)
 		case !sleep.For(ctx, retryEvery):
 		case time.Now().Before(limit):
@@ -157,6 +162,26 @@ func (m *Mover) removeLeftover(ctx context.Context, j *job, v *shoalv1.VolumeMov
 			m.report(j, state.StepKept, err)
 		}
 		return
+	}
+}
+
+// eraseWait is how long a move waits for the deletion of the old copy's files, which then goes on by itself.
+const eraseWait = time.Second
+
+// erase deletes the files of a discarded volume in the background.
+func (m *Mover) erase(files func() error) {
+	m.erasing.Add(1)
+	m.jobs.Go(func() {
+		defer m.erasing.Add(-1)
+		if err := files(); err != nil {
+			m.cfg.Log.Warn("can't delete the files of a volume's old copy; the agent's next start tries again", "error", err)
+		}
+	})
+}
+
+// awaitErased waits until no discarded volume takes room, but not for longer than limit.
+func (m *Mover) awaitErased(ctx context.Context, limit time.Duration) {
+	for end := time.Now().Add(limit); m.erasing.Load() > 0 && time.Now().Before(end) && sleep.For(ctx, 5*time.Millisecond); {
 	}
 }
 

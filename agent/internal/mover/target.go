@@ -18,9 +18,6 @@ import (
 )
 
 const (
-	// The copy goes on while the replicas run, until a round writes fewer bytes than fewEnough or doesn't halve them.
-	maxRounds = 8
-	fewEnough = 16 << 20
 	// giveUpAfter is how long a target tries to reach its source.
 	giveUpAfter = 30 * time.Second
 	pullTimeout = 30 * time.Minute
@@ -76,12 +73,15 @@ func (c *copying) pull(ctx context.Context, images []*shoalv1.SyncVolumesRespons
 }
 
 func (c *copying) run(ctx context.Context) error {
+	if c.of.Phase == spec.MoveCopying {
+		c.awaitErased(ctx, stalledAfter) // the copy may need that room
+	}
 	volumes, err := c.stage()
 	if err != nil {
 		return err
 	}
 	if c.of.Phase == spec.MoveCopying {
-		if err := c.precopy(ctx, volumes); err != nil {
+		if err := treesync.CatchUp(func() (int64, error) { return c.round(ctx, volumes, false) }); err != nil {
 			return err
 		}
 		c.report(c.job, state.StepPrecopied, nil)
@@ -122,19 +122,6 @@ func (c *copying) stage() (volumes []*incoming, err error) {
 		volumes = append(volumes, v)
 	}
 	return volumes, nil
-}
-
-// precopy copies what it can while the replicas run.
-func (c *copying) precopy(ctx context.Context, volumes []*incoming) error {
-	var before int64
-	for i := range maxRounds {
-		written, err := c.round(ctx, volumes, false)
-		if err != nil || written < fewEnough || i > 0 && written > before/2 {
-			return err
-		}
-		before = written
-	}
-	return nil
 }
 
 // round brings each volume up to date once, and returns how many bytes that took.
