@@ -118,6 +118,7 @@ type Conn struct {
 	accepted bool
 	source   netip.Prefix // of an accepted one that counts as pending
 	once     sync.Once
+	batcher  *batcher // of an accepted connection, whose answers may be large
 }
 
 // tcp returns the TCP connection below one that was dialed.
@@ -320,7 +321,8 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		}
 		return nil
 	}
-	conn := tls.Server(raw, &tls.Config{
+	below := &batcher{Conn: raw}
+	conn := tls.Server(below, &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return p.forUsers(cfg, hello), nil },
 	})
@@ -332,7 +334,7 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		return nil, "", err
 	}
 	_ = raw.SetDeadline(time.Time{})
-	c := &Conn{Conn: conn, p: p, caller: caller, accepted: true}
+	c := &Conn{Conn: conn, p: p, caller: caller, accepted: true, batcher: below}
 	unknown := caller.Kind == User && !p.cfg.Users.Knows(caller.ID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
