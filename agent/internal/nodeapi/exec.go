@@ -78,7 +78,7 @@ func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.Ex
 	if start.Attach {
 		proc, err = a.cfg.Runtime.Attach(ctx, t.ID, runtime.AttachSpec{Rows: es.Rows, Cols: es.Cols, Stdin: es.Stdin, Stdout: es.Stdout, Stderr: es.Stderr,
 			KeepInput: start.GetKeepInput()})
-	} else if p, ok := a.cfg.Runtime.(runtime.Pauser); ok && p.Paused(t.ID) {
+	} else if a.cfg.Tasks.Paused(ctx, t.ID) {
 		err = errors.New("it is paused: resume it first")
 	} else {
 		proc, err = a.cfg.Runtime.Exec(ctx, t.ID, es)

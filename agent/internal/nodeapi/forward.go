@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -22,6 +23,9 @@ func (a *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if access.Of(r.Header).User != "" {
 			a.forUsers.ServeHTTP(w, r)
 		} else {
+			if r.URL.Path == shoalv1connect.NodeVolumeExportProcedure { // gzip is slower than the network between nodes
+				r.Header.Del("Connect-Accept-Encoding")
+			}
 			a.local.ServeHTTP(w, r)
 		}
 		return

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -39,6 +40,8 @@ type Tasks interface {
 	MarkExitRead(id string)
 	Pause(ctx context.Context, id string, freeze bool) error
 	Resumed(id string)
+	Freeze(ctx context.Context, ids []string) (thaw func() (pause time.Duration, held bool), err error)
+	Paused(ctx context.Context, id string) bool
 	LastRun(id string)
 }
 

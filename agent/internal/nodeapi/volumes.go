@@ -14,8 +14,11 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/backup"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/internal/prose"
+	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -163,17 +166,41 @@ func (a *Server) VolumeExport(ctx context.Context, req *connect.Request[shoalv1.
 	if err != nil {
 		return err
 	}
-	v, release, err := s.Open(ctx, req.Msg.Name)
-	if err != nil {
-		return imageError(err)
+	export := backup.Export{
+		Store: s, Volume: req.Msg.GetName(), NoPause: req.Msg.GetNoPause(),
+		Note: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Note: text}) },
+		Warn: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Warning: text}) },
+		Log:  a.cfg.Log,
 	}
-	defer a.idleVolume(ctx, s, v.Name)
-	defer release()
+	if a.cfg.Tasks != nil {
+		if err := a.adopted(ctx); err != nil {
+			return err
+		}
+		export.Tasks, export.Freeze = a.backupTasks, a.cfg.Tasks.Freeze
+	}
+	if err := stream.Send(&shoalv1.VolumeExportResponse{CanPause: true}); err != nil {
+		return err
+	}
+	defer a.idleVolume(ctx, s, export.Volume)
 	out := bufio.NewWriterSize(writerFunc(func(b []byte) error { return stream.Send(&shoalv1.VolumeExportResponse{Data: b}) }), 256<<10)
-	if err := volume.Export(ctx, v.Path, out); err != nil {
-		return imageError(fmt.Errorf("export volume %s: %w", v.Name, err))
+	if err := export.Run(ctx, out); err != nil {
+		return imageError(prose.Sendable(err))
 	}
 	return out.Flush()
+}
+
+// backupTasks returns the node's tasks. Their programs' states are the runtime's, which knows of a start first.
+func (a *Server) backupTasks(ctx context.Context) (out []backup.Task) {
+	for id := range a.cfg.Tasks.Statuses() {
+		if local, ok := a.cfg.Tasks.Local(id); ok {
+			t := backup.Task{Task: local.Task}
+			if st, err := a.cfg.Runtime.Status(ctx, id); err == nil {
+				t.Running, t.PID = st.State == runtime.Running, st.PID
+			}
+			out = append(out, t)
+		}
+	}
+	return out
 }
 
 // VolumeImport replaces the files of a volume by those of a tar archive. The volume may belong
@@ -203,7 +230,7 @@ func (a *Server) VolumeImport(ctx context.Context, stream *connect.ClientStream[
 	defer a.cfg.Mover.Tell(ctx)
 	defer a.idleVolume(ctx, s, name)
 	if err := s.Replace(ctx, name, in, running); err != nil {
-		return nil, imageError(fmt.Errorf("import volume %s: %w", name, err))
+		return nil, imageError(prose.Sendable(fmt.Errorf("import volume %s: %w", name, err)))
 	}
 	a.cfg.Mover.Imported(name)
 	if _, err := s.Unguard(name); err != nil { // the archive may be empty; the managers guard the volume again

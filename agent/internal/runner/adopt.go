@@ -69,6 +69,7 @@ func (m *Tasks) adopt(ctx context.Context, known []spec.Task) error {
 	if err != nil {
 		return fmt.Errorf("find running tasks: %w", err)
 	}
+	m.thawLeftovers(ctx)
 	var ids []string
 	for _, st := range have {
 		ids = append(ids, st.ID)

@@ -68,13 +68,17 @@ func (r *runner) checkUnpaused(ctx context.Context, h spec.HealthCheck) error {
 	r.pausing.Lock()
 	defer r.pausing.Unlock()
 	r.mu.Lock()
-	paused := r.fit.paused
+	paused := r.fit.paused || r.holding
 	r.endCheck = cancel
 	r.mu.Unlock()
 	if paused {
 		return errPaused
 	}
-	return r.check(ctx, h)
+	err := r.check(ctx, h)
+	if err != nil && ctx.Err() != nil { // the pause may be over already
+		return errPaused
+	}
+	return err
 }
 
 func (r *runner) unhealthy(replica bool, err error) {

@@ -31,6 +31,11 @@ func (m *Tasks) Pause(ctx context.Context, id string, freeze bool) error {
 	if r == nil {
 		return errors.New("its program is not running")
 	}
+	release, err := r.reserve(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if st, err := r.programState(ctx); err != nil || st.State != runtime.Running {
 		return errors.New("its program is not running")
 	}
@@ -71,7 +76,7 @@ func (m *Tasks) Pause(ctx context.Context, id string, freeze bool) error {
 			r.log.Warn("pausing a task before every node confirmed draining it", "task", r.name(), "error", err)
 		}
 	}
-	err := ctx.Err()
+	err = ctx.Err()
 	if err == nil {
 		err = p.Pause(ctx, id, true)
 	}
@@ -94,9 +99,9 @@ func (m *Tasks) Resumed(id string) {
 	}
 }
 
-// isPaused tells whether the task is paused.
+// isPaused tells whether the task is paused, by a user or by Freeze.
 func (r *runner) isPaused() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.fit.paused
+	return r.fit.paused || r.holding
 }

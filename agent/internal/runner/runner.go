@@ -41,6 +41,8 @@ type runner struct {
 	pause      time.Duration // before it was last started again
 	pausing    sync.Mutex    // held by who freezes it, or has it go on, and by health checks
 	endCheck   func()        // ends a health check; nil: there was none yet
+	reserved   chan struct{} // see reserve; closed when that ends
+	holding    bool          // Freeze has it: no health check begins
 
 	named *hostsLine // what the task's hosts file says of it; nil: not known. Of run only
 }

@@ -69,7 +69,7 @@ var Rules = []Rule{
 	// The agent's parts: package agent introduces them to each other.
 	{From: "./agent/internal/...", To: "./agent", Why: "a part declares what it needs, and never sees the whole agent"},
 	agentPart("...", []string{"./agent/internal/nodeapi", "./agent/internal/tasknode"}),
-	agentPart("nodeapi", nil, "runner", "images", "kernel", "mover"),
+	agentPart("nodeapi", nil, "runner", "images", "kernel", "mover", "backup"),
 	agentPart("tasknode", nil, "runner"),
 
 	// Siblings: the agent introduces them to each other.

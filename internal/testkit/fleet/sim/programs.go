@@ -38,6 +38,7 @@ type task struct {
 	output *output
 	run    *Run
 	ended  chan struct{}
+	thawed chan struct{} // not nil while the task is paused
 
 	// These are set by Start.
 	process         app.Process
@@ -134,7 +135,7 @@ func (p *programs) Start(ctx context.Context, id string) error {
 	alive, kill := context.WithCancel(context.Background())
 	wanted, terminate := context.WithCancel(context.Background())
 	process := app.Process{
-		Env: app.Environment(append([]string{"HOSTNAME=" + t.Hostname}, t.Spec.Env...)), Path: path,
+		Env: app.Environment(append([]string{"HOSTNAME=" + t.Hostname}, t.Spec.Env...)), Path: p.unlessPaused(id, path),
 		Stdout: stream{t.output, false}, Stderr: stream{t.output, true}, Terminated: wanted.Done(),
 	}
 	p.change(id, func(t *task) {
@@ -162,6 +163,7 @@ func (p *programs) Signal(_ context.Context, id, signal string) error {
 	if err != nil {
 		return err
 	}
+	defer p.freeze(id, false)
 	n, err := spec.ParseSignal(signal)
 	switch syscall.Signal(n) {
 	case syscall.SIGKILL:

@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/internal/treesync"
+	"github.com/shoalnet/shoal/runtime/volume"
+)
+
+// direct writes the archive from the volume itself, and then looks whether that has changed. uses is the store's count
+// from before the list of writers.
+func (e *Export) direct(ctx context.Context, v volume.Volume, writers []Task, uses int, out io.Writer) error {
+	if writers := running(writers); len(writers) > 0 {
+		var names []string
+		for _, t := range writers {
+			names = append(names, t.Name)
+		}
+		err := e.Warn(fmt.Sprintf("the archive may be inconsistent: %s can write to volume %s meanwhile", strings.Join(names, ", "), v.Name))
+		if err != nil {
+			return err
+		}
+		return volume.Export(ctx, v.Path, out)
+	}
+	before, err := treesync.Fingerprint(ctx, v.Path)
+	if err != nil {
+		return err
+	}
+	body := &withoutEnd{out: out}
+	if err := volume.Export(ctx, v.Path, body); err != nil {
+		return err
+	}
+	after, err := treesync.Fingerprint(ctx, v.Path)
+	switch {
+	case err != nil || after == before:
+	case !e.NoPause && (e.Store.Uses(v.Name) != uses || slices.ContainsFunc(e.writers(ctx, v), Task.active)):
+		err = errors.New("a task has begun to write to it during the export: export it again")
+	default:
+		err = e.Warn(fmt.Sprintf("the archive may be inconsistent: volume %s has changed during the export", v.Name))
+	}
+	if err == nil {
+		_, err = out.Write(body.end)
+	}
+	return err
+}
+
+// endSize is the length of the two empty blocks that end a tar archive.
+const endSize = 1024
+
+// withoutEnd passes on all but the last endSize bytes.
+type withoutEnd struct {
+	out io.Writer
+	end []byte
+}
+
+func (w *withoutEnd) Write(b []byte) (int, error) {
+	w.end = append(w.end, b...)
+	if n := len(w.end) - endSize; n > 0 {
+		if _, err := w.out.Write(w.end[:n]); err != nil {
+			return 0, err
+		}
+		w.end = append(w.end[:0], w.end[n:]...)
+	}
+	return len(b), nil
+}

@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Task is a task of the node, with the state of its program.
+type Task struct {
+	spec.Task
+	Running bool
+	PID     int
+}
+
+// starting reports whether the program may run already, though the runtime doesn't say so yet.
+func (t Task) starting() bool { return !t.Running && t.Status.State == spec.TaskStarting }
+
+// active reports whether the program runs, or is about to.
+func (t Task) active() bool {
+	return t.Running || t.Desired == spec.DesiredRunning && !t.Status.State.Ended()
+}
+
+// writers returns the tasks that can write to a volume, sorted by name.
+func (e *Export) writers(ctx context.Context, v volume.Volume) []Task {
+	if e.Tasks == nil {
+		return nil
+	}
+	tasks := slices.DeleteFunc(e.Tasks(ctx), func(t Task) bool {
+		return !slices.ContainsFunc(t.Spec.Mounts, func(m spec.Mount) bool { return !m.ReadOnly && e.reaches(m, t.ID, v) })
+	})
+	slices.SortFunc(tasks, func(a, b Task) int { return strings.Compare(a.Name+" "+a.ID, b.Name+" "+b.ID) })
+	return tasks
+}
+
+// reaches reports whether a task's mount is the volume, or a directory in it. A mount of a directory above it doesn't
+// count: monitors and backup programs have the node's root.
+func (e *Export) reaches(m spec.Mount, task string, v volume.Volume) bool {
+	source := m.Source
+	switch m.Type {
+	case spec.MountVolume:
+		if m.VolumeName(task) == v.Name {
+			return true
+		}
+		other, err := e.Store.Get(m.VolumeName(task))
+		if err != nil || !other.Binds() {
+			return false
+		}
+		source = other.Path
+	case spec.MountBind:
+	default:
+		return false
+	}
+	below, err := filepath.Rel(v.Path, source)
+	return err == nil && filepath.IsLocal(below)
+}
+
+func running(tasks []Task) []Task {
+	return slices.DeleteFunc(slices.Clone(tasks), func(t Task) bool { return !t.Running })
+}
+
+// samePrograms reports whether no program has started or ended between two lists of writers.
+func samePrograms(before, after []Task) bool {
+	is := func(list []Task, t Task) bool {
+		return slices.ContainsFunc(list, func(o Task) bool { return o.ID == t.ID && o.PID == t.PID && o.Running == t.Running })
+	}
+	return !slices.ContainsFunc(before, func(t Task) bool { return t.Running && !is(after, t) }) &&
+		!slices.ContainsFunc(after, func(t Task) bool { return (t.Running || t.PID != 0) && !is(before, t) })
+}
