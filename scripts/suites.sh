@@ -125,7 +125,7 @@ suite_e2e() {
 declare -A topics=(
   [addresses]='bird egress holder'
   [attached]='cni engine engineprune podman'
-  [containers]='container examples image inside isolation outlive ownnet registry volume volumemove'
+  [containers]='backup container examples image inside isolation outlive ownnet registry volume volumemove'
   [data]='data dataunpinned'
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large service'

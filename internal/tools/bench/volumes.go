@@ -18,8 +18,10 @@ import (
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 )
 
-// writerProgram changes a page of a large file, and notes the time, about 50 times a second.
+// writerProgram changes a page of a large file, and notes the time, about 50 times a second. It keeps the large files
+// open for writing, as a database does.
 const writerProgram = `trap exit TERM; busybox nc -ll -p 80 -e true &
+for table in /data/table*; do busybox sleep 100000 >> $table & done
 while :; do
   busybox dd if=/dev/urandom of=/data/table0 bs=8k count=1 seek=$((RANDOM % 8192)) conv=notrunc 2>/dev/null
   read up _ < /proc/uptime; echo $up >> /data/beats; busybox sleep 0.02
@@ -31,7 +33,7 @@ s = socket.create_server(("", 9000)); print(flush=True); c, _ = s.accept()
 subprocess.run(["tar", "-C", sys.argv[1], "-b", "2048", "-B", "-xf", "-"], stdin=c, check=True)
 subprocess.run(["sync", "-f", sys.argv[1]], check=True)`
 
-// volumes measures the move of a volume of 2 GB under a writer, beside tar over the same link.
+// volumes measures the move of a volume of 2 GB under a writer, beside tar over the same link, and its export.
 func (b *bench) volumes() (err error) {
 	defer func() {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
@@ -40,29 +42,41 @@ func (b *bench) volumes() (err error) {
 	if err := b.writerLab(); err != nil {
 		return err
 	}
-	var tars, moves, pauses, restarts []float64
+	var tars, moves, pauses, restarts, freezes []float64
 	for round := range b.rounds {
 		from, to := 1+round%2, 2-round%2
 		tar, err := b.tarCopy(from, to)
 		if err != nil {
 			return err
 		}
-		move, pause, err := b.paused(to, "volume", "move", "-q", "data", fmt.Sprint("node", to))
+		move, pause, err := b.paused(to, "shoal", "volume", "move", "-q", "data", fmt.Sprint("node", to))
 		if err != nil {
 			return err
 		}
-		_, restart, err := b.paused(to, "svc", "update", "-q", "--force", "writer")
+		if err := b.awaitErased(from); err != nil {
+			return err
+		}
+		_, restart, err := b.paused(to, "shoal", "svc", "update", "-q", "--force", "writer")
 		if err != nil {
 			return err
 		}
-		say("round %d: tar %.1f s, move %.1f s, pause %.2f s, restart %.2f s", round+1, tar, move, pause, restart)
+		export, freeze, err := b.paused(to, "sh", "-c", fmt.Sprintf("shoal volume export --node node%d data > /dev/null", to))
+		if err != nil {
+			return err
+		}
+		say("round %d: tar %.1f s, move %.1f s, pause %.2f s, restart %.2f s, export %.1f s, pause %.2f s",
+			round+1, tar, move, pause, restart, export, freeze)
+		freezes = append(freezes, freeze)
 		tars, moves, pauses, restarts = append(tars, tar), append(moves, move), append(pauses, pause), append(restarts, restart)
 	}
 	fmt.Printf("| 2 GB, median of %d | s | spread | to `tar \\| tar` |\n|---|---|---|---|\n", b.rounds)
 	for _, row := range []struct {
 		name    string
 		seconds []float64
-	}{{"`tar \\| tar`", tars}, {"`shoal volume move`", moves}, {"the writer's pause", pauses}, {"its pause in a restart without a move", restarts}} {
+	}{
+		{"`tar \\| tar`", tars}, {"`shoal volume move`", moves}, {"the writer's pause in the move", pauses},
+		{"its pause in a restart without a move", restarts}, {"its pause in `shoal volume export`", freezes},
+	} {
 		fmt.Printf("| %s | %.2f | ±%.0f %% | %.2f |\n", row.name, median(row.seconds), spread(row.seconds)*50, median(row.seconds)/median(tars))
 	}
 	return nil
@@ -70,6 +84,16 @@ func (b *bench) volumes() (err error) {
 
 func (b *bench) volumeDir(node int) string {
 	return fmt.Sprintf("/run/shoal-lab-%s/node%d/data/volumes/data/_data", b.lab, node)
+}
+
+// awaitErased waits until a node has deleted the files of the volume's old copy.
+func (b *bench) awaitErased(node int) error {
+	for limit := time.Now().Add(5 * time.Minute); time.Now().Before(limit); time.Sleep(100 * time.Millisecond) {
+		if left, err := filepath.Glob(filepath.Join(b.volumeDir(node), "../../.gone-*")); len(left) == 0 {
+			return err
+		}
+	}
+	return fmt.Errorf("node%d doesn't delete its old copy", node)
 }
 
 // writerLab starts two nodes, and the writer on a volume of node1.
@@ -166,7 +190,7 @@ func (b *bench) paused(node int, args ...string) (took, pause float64, err error
 	}
 	since, _ := strconv.ParseFloat(strings.Fields(string(uptime))[0], 64)
 	began := time.Now()
-	if _, err := b.on("node1", append([]string{"shoal"}, args...)...); err != nil {
+	if _, err := b.on("node1", args...); err != nil {
 		return 0, 0, err
 	}
 	took = time.Since(began).Seconds()
