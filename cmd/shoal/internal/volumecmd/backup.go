@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
 	"github.com/shoalnet/shoal/peer"
@@ -18,8 +17,11 @@ import (
 
 func volumeExport(c *cli.Env) *cobra.Command {
 	var node, output string
+	var noPause bool
 	cmd := &cobra.Command{Use: "export VOLUME", Short: "Export a volume's files as a tar archive", Args: cli.Exactly(1),
-		Long:    "Export writes a volume's files to a tar archive, with owners, modes, links, times and\nextended attributes. Sparse files stay sparse. First stop all tasks that write to the volume.",
+		Long: "Export writes a volume's files to a tar archive, with owners, modes, links, times and\nextended attributes. Sparse files stay sparse." +
+			"\n\nThe archive of a volume in use is of one moment, as after a power failure. The node copies the\n" +
+			"volume first, which needs room, and pauses the writers only for the last changes.",
 		Example: "  shoal volume export data > data.tar\n  shoal volume export data | gzip | ssh backup 'cat > data.tar.gz'",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			out, done, err := localfile.Archive(c, cmd, output, 0o600)
@@ -31,13 +33,10 @@ func volumeExport(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			stream, err := c.Node().VolumeExport(cmd.Context(), client.ForNode(&shoalv1.VolumeExportRequest{Name: args[0]}, id))
-			if err != nil {
-				return err
-			}
-			return c.API().Explain(localfile.Download(stream, out, (*shoalv1.VolumeExportResponse).GetData))
+			return download(c, cmd, &shoalv1.VolumeExportRequest{Name: args[0], NoPause: noPause}, id, out)
 		}}
 	cmd.Flags().StringVarP(&output, "output", "o", "", "file to write (default: standard output)")
+	cmd.Flags().BoolVar(&noPause, "no-pause", false, "read the files while their writers run; the archive may be inconsistent")
 	onVolumeNode(c, cmd, &node)
 	return cmd
 }
