@@ -208,7 +208,7 @@ func (d *disks) act(n *simNode, m spec.VolumeMove) string {
 		}
 		return StepRemoved
 	case m.To != n.id || d.nodes[m.From] == nil || !d.nodes[m.From].up:
-	case d.full[n.id]:
+	case d.full[n.id], slices.ContainsFunc(m.Volumes, func(name string) bool { return d.lost(d.nodes[m.From], name) }):
 		return StepFailed
 	case m.Phase == spec.MoveCopying:
 		return StepPrecopied

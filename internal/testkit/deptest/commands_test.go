@@ -15,13 +15,12 @@ const (
 
 // portable are the packages that the commands outside of linuxPackages may depend on. They build for macOS and Windows.
 var portable = []string{
-	"./internal/ownnames",
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/defaults", "./internal/durable", "./internal/findings", "./internal/imagecheck", "./internal/msgio", "./internal/registryauth",
 	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
 	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
-	"./internal/routing", "./internal/calls",
+	"./internal/routing", "./internal/calls", "./internal/ownnames", "./internal/volumehome",
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

@@ -141,7 +141,8 @@ func moveVolume(g *generator) {
 
 func exportVolume(g *generator) {
 	v := g.volume()
-	g.command(v, "volume export %s %s", pick(g, "", "--node=@"+v), v)
+	g.command(v, "%s", pick(g, "volume export "+v, "volume export --node=@"+v+" "+v,
+		"run --rm --volume="+v+":/data:ro "+Image(Owner(v))+" cat /data/records"))
 }
 
 func cleanUp(g *generator) {

@@ -29,6 +29,9 @@ func (t *turn) told(volume string) bool {
 // checkData checks that writers have the acknowledged records, and that these still exist (promises 1 and 4).
 func (t *turn) checkData() {
 	for volume, d := range t.now.data {
+		if t.action == "volume rm" && t.result.Code == 0 && t.args[0] == volume && t.unplugged[volume] {
+			t.forsaken[volume] = true // the user has given up what the disk has
+		}
 		if t.forsaken[volume] {
 			continue
 		}

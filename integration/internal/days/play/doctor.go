@@ -52,9 +52,14 @@ func (t *turn) checkDoctor() {
 			doubtful = append(doubtful, name) // also for a published port, at which no program listens
 		}
 	}
+	for volume, away := range t.unplugged {
+		if away {
+			doubtful = append(doubtful, volume)
+		}
+	}
 	seen := map[string]bool{}
 	for c := range t.now.copies {
-		if seen[c.volume] || t.forsaken[c.volume] || t.unplugged[c.volume] {
+		if seen[c.volume] || t.forsaken[c.volume] {
 			doubtful = append(doubtful, c.volume)
 		}
 		seen[c.volume] = true

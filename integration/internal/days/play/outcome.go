@@ -61,7 +61,8 @@ func (t *turn) checkOutcome() {
 	if t.result.TimedOut {
 		t.report("3/command-hangs", t.action, nil, "%s", lastLine(t.result.Stderr))
 	}
-	if !failed && !t.Fault() {
+	// The status of a single task is its program's, which finds no file in an empty volume.
+	if !failed && !t.Fault() || t.action == "run" && strings.Contains(t.result.Stderr, "no such file") {
 		t.checkDone()
 	}
 }
@@ -104,6 +105,12 @@ func (t *turn) checkDone() {
 	case "volume move":
 		if volume := t.args[0]; !t.forsaken[volume] && !t.unplugged[volume] {
 			t.want(volume, "copied", t.before.data[volume].within(t.now.copies[volumeCopy{volume, t.args[1]}]), true)
+		}
+	case "run":
+		volume, _, _ := strings.Cut(t.Flag("volume"), ":")
+		if written := t.before.anyService(func(v service) bool { return v.role() != plan.Reader && v.volume(1) == volume }); written &&
+			!t.forsaken[volume] && !t.unplugged[volume] && !t.split[volume] {
+			t.want(volume, "read", t.before.data[volume].within(strings.Fields(t.result.Stdout)), true)
 		}
 	case "volume export":
 		if volume := t.args[0]; !t.forsaken[volume] && !t.unplugged[volume] {
