@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -55,11 +56,11 @@ func (w writerPair) await(n int) {
 	}
 }
 
-// only has new tasks go to one node. It asks that node.
+// only has new tasks go to one node.
 func (w writerPair) only(node string) {
 	w.Helper()
 	for _, n := range w.Nodes() {
-		w.ok(node, "shoal node update --availability %s %s", map[bool]string{true: "active", false: "pause"}[n.Name == node], n.Name)
+		w.ok("node3", "shoal node update --availability %s %s", map[bool]string{true: "active", false: "pause"}[n.Name == node], n.Name)
 	}
 }
 
@@ -73,6 +74,23 @@ func (w writerPair) ready(via string) {
 		}
 		return nil
 	})
+}
+
+// leader returns the name of the node that leads.
+func (w writerPair) leader() string {
+	w.Helper()
+	var nodes []struct {
+		Name   string
+		Leader bool
+	}
+	w.must(json.Unmarshal([]byte(w.ok("node3", "shoal node ls -o json")), &nodes))
+	for _, n := range nodes {
+		if n.Leader {
+			return n.Name
+		}
+	}
+	w.Fatalf("no node leads: %v", nodes)
+	return ""
 }
 
 func (w writerPair) must(err error) {
@@ -105,26 +123,37 @@ func TestSingleWriter(t *testing.T) {
 	long(t)
 	busybox := needContainers(t)
 	dir := t.TempDir() // before the lab, so that it is removed after the writers
-	w := writerPair{own(t, "writer", lab.Options{Nodes: 3, Containers: true}), dir}
+	w := writerPair{own(t, "writer", lab.Options{Nodes: 4, Managers: 3, Containers: true}), dir}
 	image := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox}, nil).archive(t, "sh:1")
 	w.ok("node1", "shoal image load --all-nodes -i %s", image)
 	at, next := "node1", "node2"
-	w.only(at)
+	w.only("node4")
 	const create = "shoal svc create --single-writer --writer-lease 10s --stop-grace-period 1s --env ID={{.Task.ID}} --name"
 	const loop = `-c 'trap "" TERM; while :; do echo $ID >> %s; %s sleep 0.02; done'`
 	w.ok(at, create+" plain -- sh "+loop, w.dir+"/plain", busybox)
 	w.ok(at, create+" boxed --mount type=bind,source=%s,target=/data sh:1 sh "+loop, w.dir, "/data/boxed", "busybox")
 	w.await(1)
 
-	t.Log("the agent restarts, and the managers elect another leader")
+	t.Log("the replicas are on a worker, and the leader freezes")
+	frozen := w.leader()
+	w.signal(frozen, syscall.SIGSTOP, false)
+	time.Sleep(13 * time.Second) // longer than the lease
+	w.signal(frozen, syscall.SIGCONT, false)
+	w.ready(next)
+	w.await(1)
+
+	t.Log("the worker is drained, and the agent of their new node restarts")
+	w.only(at)
+	w.ok(at, "shoal node update --availability drain node4")
+	w.await(2)
 	w.must(w.KillAgent(at))
 	w.must(w.Start(t.Context(), at))
-	time.Sleep(13 * time.Second) // longer than the lease
-	w.await(1)
+	time.Sleep(13 * time.Second)
+	w.await(2)
 	w.ready(next)
 
 	restart := func() { w.must(w.Start(t.Context(), at)) }
-	writers := 1
+	writers := 2
 	for _, c := range []struct {
 		name        string
 		fault, mend func()
