@@ -84,16 +84,17 @@ func TestRepetitionGetsFirstAnswer(t *testing.T) {
 		tryOf(api.RemoveUser, &shoalv1.RemoveUserRequest{Ref: "ann"}),
 		tryOf(api.RemoveService, &shoalv1.RemoveServiceRequest{Ref: "web"}),
 	}
+	old := leader(t, nodes)
+	caller := without(nodes, old)[0] // an ID counts only for the same actor
 	var answers []proto.Message
 	for i, change := range changes {
-		answer, err := change(nodes[1], string(rune('a'+i)))
+		answer, err := change(caller, string(rune('a'+i)))
 		if err != nil {
 			t.Fatalf("change %d: %v", i, err)
 		}
 		answers = append(answers, answer)
 	}
 	alike(t, nodes...)
-	old := leader(t, nodes)
 	for _, n := range without(nodes, old) {
 		n.compact()
 		n.stop()
@@ -107,7 +108,7 @@ func TestRepetitionGetsFirstAnswer(t *testing.T) {
 	}
 	before := audited()
 	for i, change := range changes {
-		if answer, err := change(now, string(rune('a'+i))); err != nil || !proto.Equal(answer, answers[i]) {
+		if answer, err := change(caller, string(rune('a'+i))); err != nil || !proto.Equal(answer, answers[i]) {
 			t.Errorf("change %d: the repetition gets %v, %v\nand the first try got %v", i, answer, err, answers[i])
 		}
 	}

@@ -41,7 +41,8 @@ func TestWhoMay(t *testing.T) {
 			"/shoal.v1.Control/ListAttachable", "/shoal.v1.Control/ListAttached", "/shoal.v1.Control/ChangeAttached", "/shoal.v1.Control/OfferAddress",
 			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Control/ChangeOwnTask",
 			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges",
-			"/shoal.v1.Control/RecordAudit", "/shoal.v1.Control/Authorize", "/shoal.v1.Control/ReadView"},
+			"/shoal.v1.Control/RecordAudit", "/shoal.v1.Control/Authorize", "/shoal.v1.Control/ReadView",
+			"/shoal.v1.Control/CheckImages", "/shoal.v1.Control/RenewLeases"},
 		Removed: {},
 	} {
 		may := map[string]bool{}

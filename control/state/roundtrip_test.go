@@ -17,11 +17,11 @@ func TestCommandRoundTrip(t *testing.T) {
 	v := reflect.ValueOf(all)
 	kinds := 0
 	for i := range v.NumField() {
-		if v.Field(i).Kind() != reflect.Pointer || v.Type().Field(i).Name == "Audit" {
+		if v.Field(i).Kind() != reflect.Pointer || v.Type().Field(i).Name == "Audit" || v.Type().Field(i).Name == "Request" {
 			continue
 		}
 		kinds++
-		c := Command{Rules: Level, Audit: all.Audit}
+		c := Command{Rules: Level, Audit: all.Audit, Request: all.Request}
 		reflect.ValueOf(&c).Elem().Field(i).Set(v.Field(i))
 		if c.RaiseLevel != nil {
 			c.RaiseLevel.Level = Level

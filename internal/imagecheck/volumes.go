@@ -129,7 +129,7 @@ func holders(ctx context.Context, c *client.Client, service, image string) (node
 // Runners returns the IDs of the nodes on which some tasks run an image.
 func Runners(tasks []*shoalv1.Task, image string) (nodes []string) {
 	for _, t := range tasks {
-		runs := t.GetStatus().GetState() == string(spec.TaskRunning) && t.GetSpec().GetContainer().GetImage() == image
+		runs := t.GetStatus().GetState() == spec.TaskRunning.String() && t.GetSpec().GetContainer().GetImage() == image
 		if runs && !slices.Contains(nodes, t.GetNode()) {
 			nodes = append(nodes, t.GetNode())
 		}
