@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/shoalnet/shoal/spec"
 	"pgregory.net/rapid"
@@ -102,6 +103,20 @@ func TestFixReplacesTheReplicaThatIsDown(t *testing.T) {
 	d.change(id, env("good"))
 	d.wantLeast(id, 2)
 	d.wantVersions(id, map[string]int{"V=good": 3})
+}
+
+func TestUpdatePausesForAReplicaThatIsNotRestarted(t *testing.T) {
+	d := newDisks(t, 3)
+	id := d.database("q", 3, perSlot, func(sp *spec.ServiceSpec) { sp.RestartCondition = spec.RestartNone },
+		updatePolicy(spec.UpdateConfig{Parallelism: 1, Delay: time.Minute, Monitor: time.Second}))
+	d.change(id, env("2"))
+	for d.versions(id)["V=2"] == 0 {
+		d.turn()
+	}
+	d.pass(10_000)
+	d.fail(d.live(id)[0])
+	d.wantLeast(id, 2)
+	d.wantUpdate(id, spec.UpdatePaused, "waits for replica q.1, which is no longer restarted")
 }
 
 func TestMoveWaitsForAMemberThatIsDown(t *testing.T) {

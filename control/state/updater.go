@@ -149,6 +149,7 @@ func (p *planner) judge(sv *servicePlan) {
 	var firstSlot *slotPlan
 	unplaced := false
 	failed, waiting, slots, open := 0, 0, 0, 0
+	abandoned := false // a replica of this version is no longer restarted
 	last, replaced := u.st.StartedAt, false
 	for i := range p.slots {
 		sp := &p.slots[i]
@@ -172,7 +173,9 @@ func (p *planner) judge(sv *servicePlan) {
 			}
 			last, replaced = max(last, sp.best.started), true // when the newest came up
 		}
-		if t == nil && (!running(sp.best) || sp.stale != nil) && !p.givenUp(sv, sp) {
+		if t == nil && p.givenUp(sv, sp) {
+			abandoned = true
+		} else if t == nil && (!running(sp.best) || sp.stale != nil) {
 			open++
 		}
 	}
@@ -182,8 +185,8 @@ func (p *planner) judge(sv *servicePlan) {
 	for i := range p.slots {
 		p.slots[i].excused = p.slots[i].excused && !tooMany(failed)
 	}
-	if waiting > 0 && !tooMany(failed-waiting) {
-		if w := p.stall(sv); w.Text != "" {
+	if (waiting > 0 || abandoned) && !tooMany(failed-waiting) {
+		if w := p.stall(sv); w.Stalled || w.Text != "" && waiting > 0 {
 			state, what := u.paused()
 			p.op(ScheduleOp{Kind: OpUpdate, Service: v.ID, ServiceVersion: v.Version, State: state, Cause: w.cause(),
 				Message: what + ": it " + w.Text + "; it goes on when that replica runs"})

@@ -338,3 +338,20 @@ func TestReadersAndWritersMeet(t *testing.T) {
 		d.checkReplay(len(d.log) / 2)
 	})
 }
+
+func TestGlobalReplicaWaitsForALostVolume(t *testing.T) {
+	d := newDisks(t, 2)
+	id := d.database("store", 0, func(sp *spec.ServiceSpec) { sp.Mode = spec.ModeGlobal })
+	n := d.named("n2")
+	rows := d.unplug(n)
+	d.wantText(d.waiting(id), "n2 no longer has volume data")
+	d.rows[n.id] = rows
+	if d.rest(); len(d.live(id)) != 2 {
+		t.Fatalf("with the disk:\n%s", d.dump())
+	}
+	d.unplug(n)
+	d.change(id, onMissing(spec.MissingVolumeEmpty))
+	if d.rest(); len(d.live(id)) != 2 {
+		t.Fatalf("without waiting:\n%s", d.dump())
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -22,13 +23,42 @@ func (vs *volumes) guards(node string) (out []Guard) {
 	if !vs.followsData() {
 		return nil
 	}
-	held := vs.heldOn(node)
+	held, global := vs.heldOn(node), vs.ofGlobalServices(node)
 	for _, name := range slices.Sorted(maps.Keys(vs.byNode[node])) {
-		if vol := vs.byName[name]; vol.copies[node].hasData() && vs.guarded(vol, node) {
+		if vol := vs.byName[name]; vol.copies[node].hasData() && (global[name] || vs.guarded(vol, node)) {
 			out = append(out, Guard{name, !held[name]})
 		}
 	}
 	return out
+}
+
+// ofGlobalServices returns the volumes of a node that replicas of global services have written to, and wait for. Such
+// replicas need no homes, because they never change their node.
+func (vs *volumes) ofGlobalServices(node string) map[string]bool {
+	out := map[string]bool{}
+	if n := vs.env.nodeWithID(node); n != nil {
+		for _, t := range n.tasks {
+			v := vs.env.serviceOf(t)
+			if v == nil || v.removed || !v.Spec.Global() || !v.waitsForData() {
+				continue
+			}
+			for _, name := range t.volumes.Names {
+				out[name] = out[name] || v.use(t.Slot, name).Writes
+			}
+		}
+	}
+	return out
+}
+
+// lostByGlobal returns why the replica of a global service waits on a node. Its Code is empty if it doesn't.
+func (vs *volumes) lostByGlobal(v *service, n *node) spec.Cause {
+	for _, u := range v.VolumeUses(n.Number) {
+		if c := vs.copyOn(u.Name, n.ID); c != nil && c.Lost && u.Writes && v.waitsForData() {
+			why, hint := vs.lostText(u.Name, c)
+			return cause.New(cause.WaitsForData, cause.Detail, why, cause.Choices, hint)
+		}
+	}
+	return spec.Cause{}
 }
 
 // guarded reports whether a replica would wait for a node's copy. The copy of a removed service counts, because the
@@ -59,6 +89,11 @@ func (vs *volumes) guarded(vol *volume, node string) bool {
 func (vs *volumes) serviceChanged(v *service) {
 	if !vs.followsData() || len(v.Spec.Task.Mounts) == 0 && !slices.ContainsFunc(v.tasks, func(t *task) bool { return len(t.volumes.Names) > 0 }) {
 		return
+	}
+	if v.Spec.Global() {
+		for _, t := range v.tasks {
+			vs.touch(t.Node)
+		}
 	}
 	for _, vol := range vs.byName {
 		for _, node := range vol.homes[v.Spec.Name] {
@@ -108,7 +143,7 @@ func (vs *volumes) replaceMissed(vol *volume, c *volumeCopy) {
 
 // lostText says what has become of a copy that is lost or whose node is gone, and what the user can do. It returns
 // empty texts for other copies.
-func (vs *volumes) lostText(volume string, c *volumeCopy) (cause, hint string) {
+func (vs *volumes) lostText(volume string, c *volumeCopy) (why, hint string) {
 	name := vs.copyNode(c)
 	restore := fmt.Sprintf("restore a backup with 'shoal volume import --node %s %s'", name, volume)
 	if c.Lost && c.Removed == "" {

@@ -145,6 +145,11 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	if sv.home = sv.mode.home(p, slot); len(v.Spec.Task.Mounts) == 0 {
 		return p.pick(sv)
 	}
+	if sv.home >= 0 {
+		if why := p.s.volumes.lostByGlobal(v, p.nodes[sv.home]); why.Code != "" {
+			return -1, why
+		}
+	}
 	p.prepare(sv)
 	defer func() { sv.only = nil }()
 	among := func(ok func(n *node) bool) (int, spec.Cause) {

@@ -18,9 +18,10 @@ func WarnOfVolumes(ctx context.Context, c *cli.Env, svc *shoalv1.Service) {
 		return
 	}
 	name := s.Spec.Name
+	reads := !s.Spec.Global() && len(s.VolumeUses(1)) > 0
 	uses := slices.DeleteFunc(s.VolumeUses(1), func(u spec.VolumeUse) bool { return !u.Writes })
 	if len(uses) == 0 || s.Spec.Global() {
-		if s.Spec.OnMissingVolume != "" {
+		if s.Spec.OnMissingVolume != "" && len(uses) == 0 && !reads {
 			fmt.Fprintf(c.Err, "warning: --on-missing-volume has no effect on service %s, because no replica has a named volume "+
 				"that it could miss on another node\n", name)
 		}
