@@ -79,10 +79,11 @@ func (b *batcher) Write(record []byte) (int, error) {
 	return len(record), nil
 }
 
-// Write implements net.Conn.
-func (c *Conn) Write(data []byte) (int, error) {
-	if c.batcher == nil {
-		return c.Conn.Write(data)
-	}
-	return c.batcher.writeThrough(c.Conn, data)
+// batched is a TLS connection whose large writes use the batcher below it. Accepted connections are such, because
+// their answers may be large.
+type batched struct {
+	net.Conn
+	below *batcher
 }
+
+func (c batched) Write(data []byte) (int, error) { return c.below.writeThrough(c.Conn, data) }

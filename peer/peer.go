@@ -118,7 +118,6 @@ type Conn struct {
 	accepted bool
 	source   netip.Prefix // of an accepted one that counts as pending
 	once     sync.Once
-	batcher  *batcher // of an accepted connection, whose answers may be large
 }
 
 // tcp returns the TCP connection below one that was dialed.
@@ -334,7 +333,7 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		return nil, "", err
 	}
 	_ = raw.SetDeadline(time.Time{})
-	c := &Conn{Conn: conn, p: p, caller: caller, accepted: true, batcher: below}
+	c := &Conn{Conn: batched{conn, below}, p: p, caller: caller, accepted: true}
 	unknown := caller.Kind == User && !p.cfg.Users.Knows(caller.ID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
