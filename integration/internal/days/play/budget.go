@@ -14,6 +14,10 @@ func (t *turn) checkBudget() {
 	}
 	for _, m := range t.now.stops {
 		was, is := t.before.services[m.service], t.now.services[m.service]
+		if v := is.volume(1); v != "" && is.role() != plan.Member && is.replicas() > 1 &&
+			(t.before.data[v].node != t.now.data[v].node || t.action == "volume move") {
+			continue // a move stops all replicas that share the volume
+		}
 		left := len(where(m.others, func(p program) bool { return p.healthy && p.service == m.service }))
 		if least := min(was.replicas(), is.replicas()) - max(was.budget(), is.budget()); left < least {
 			draining := slices.ContainsFunc([]*state{t.before, t.now}, func(s *state) bool { return s.nodes[m.node].GetAvailability() == "drain" })

@@ -12,6 +12,13 @@ func (s *state) shared(volume string) bool {
 	return s.anyService(func(v service) bool { return v.role() == plan.Writer && v.volume(1) == volume && v.replicas() > 1 })
 }
 
+// hasWriter reports whether a service writes to a volume, in one of the slots that days use.
+func (s *state) hasWriter(volume string) bool {
+	return s.anyService(func(v service) bool {
+		return v.role() != plan.Reader && slices.ContainsFunc([]int{1, 2, 3, 4}, func(slot int) bool { return v.volume(slot) == volume })
+	})
+}
+
 func (s *state) anyService(match func(service) bool) bool {
 	for _, v := range s.services {
 		if match(v) {
@@ -31,6 +38,9 @@ func (t *turn) checkData() {
 	for volume, d := range t.now.data {
 		if t.action == "volume rm" && t.result.Code == 0 && t.args[0] == volume && t.unplugged[volume] {
 			t.forsaken[volume] = true // the user has given up what the disk has
+		}
+		if t.now.nodes[d.node] == nil && !t.now.hasWriter(volume) {
+			t.forsaken[volume] = true // the user has removed both its node and its service
 		}
 		if t.forsaken[volume] {
 			continue
