@@ -108,6 +108,9 @@ func (vs *volumes) evicted(t *task) bool { return vs.evictedBy(t) != nil }
 
 // evictedBy returns the move that a task has to stop for, or nil.
 func (vs *volumes) evictedBy(t *task) *spec.VolumeMove {
+	if len(t.volumes.Names) == 0 {
+		return nil
+	}
 	for _, m := range vs.moves {
 		if m.Phase == spec.MoveStopping && m.From == t.Node && t.mounts(m.Volumes...) {
 			return m
@@ -124,7 +127,7 @@ type replica struct {
 
 // active reports whether the slot is to have a task.
 func (r replica) active() bool {
-	return slices.ContainsFunc(r.v.slot(r.slot), func(t *task) bool { return t.Desired == spec.DesiredRunning })
+	return slices.ContainsFunc(r.v.slot(r.slot), wanted)
 }
 
 // moveGroup returns the volumes that have to leave a node together with the given ones, sorted, and the replicas

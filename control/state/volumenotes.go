@@ -191,10 +191,11 @@ func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
 		}
 		name := vs.copyNode(c)
 		remove := fmt.Sprintf("'shoal volume rm --node %s %s'", name, vol.name)
+		lookFirst := fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove)
 		if now := vs.leftFor(vol, c); now != nil && c.Extra != 0 {
 			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, c.LeftBy, c.Node,
 				fmt.Sprintf("service %s uses the copy on %s, and %s", c.LeftBy, vs.copyNode(now), leftText(vol.name, name)),
-				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove), 0})
+				lookFirst, 0})
 		} else if now != nil {
 			out = append(out, VolumeWarning{spec.VolumeDiverged, vol.name, c.LeftBy, c.Node,
 				fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
@@ -206,7 +207,7 @@ func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
 			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, service, c.Node,
 				fmt.Sprintf("service %s uses volume %s on %s, and %s has a volume of that name with other data",
 					service, vol.name, vs.copyNode(now), name),
-				fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove), 0})
+				lookFirst, 0})
 		}
 	}
 	return out

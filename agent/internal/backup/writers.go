@@ -22,7 +22,7 @@ func (t Task) starting() bool { return !t.Running && t.Status.State == spec.Task
 
 // active reports whether the program runs, or is about to.
 func (t Task) active() bool {
-	return t.Running || t.Desired == spec.DesiredRunning && !t.Status.State.Ended()
+	return t.Running || t.Live()
 }
 
 // writers returns the tasks that can write to a volume, sorted by name.
