@@ -14,9 +14,14 @@ func WithAllows(in, add []string) []string {
 	return With(in, add)
 }
 
+func isNone(rule string) bool {
+	a, err := spec.ParseAllow(rule)
+	return err == nil && a.None
+}
+
 // WithoutAllows removes rules, also if they are given without the "service=" or "network=" that
-// the managers add. A list that loses its last rule allows nothing: only to remove "none" makes
-// it empty, which is for the networks' policies to decide.
+// the managers add. A list that loses its last rule allows nothing: only to remove "none", in the same
+// call or a later one, makes it empty, which is for the networks' policies to decide.
 func WithoutAllows(in, rm []string) []string {
 	none := spec.Allow{None: true}.String()
 	out := slices.DeleteFunc(slices.Clone(in), func(have string) bool {
@@ -34,7 +39,7 @@ func WithoutAllows(in, rm []string) []string {
 			return h == r
 		})
 	})
-	if len(out) == 0 && len(in) > 0 && !slices.Contains(in, none) {
+	if len(out) == 0 && len(in) > 0 && !slices.Contains(in, none) && !slices.ContainsFunc(rm, isNone) {
 		return []string{none}
 	}
 	return out

@@ -13,6 +13,8 @@ func TestAllows(t *testing.T) {
 		{[]string{"service=web:80", "network=app"}, []string{"app", "web"}, nil, []string{"service=web:80"}},
 		{[]string{"service=web"}, []string{"web"}, nil, []string{"none"}}, // not open to everybody
 		{[]string{"service=web"}, []string{"web"}, []string{"db"}, []string{"db"}},
+		{[]string{"service=web"}, []string{"web", "none"}, nil, []string{}},
+		{[]string{"service=web", "service=db"}, []string{"none", "web"}, nil, []string{"service=db"}},
 		{[]string{"none"}, []string{"none"}, nil, []string{}},
 		{[]string{"192.0.2.0/24:443"}, []string{"192.0.2.7/24:443"}, nil, []string{"none"}},
 		{nil, []string{"web"}, nil, []string{}},

@@ -148,7 +148,7 @@ func serviceHint(service string, t *shoalv1.Task) string {
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // causes are checks whose problems cause problems of other checks.
-var causes = []string{"identity", "disk", "certificate", "managers' log", "version", "firewall", "gossip", "managers"}
+var causes = []string{"identity", "address", "disk", "certificate", "managers' log", "version", "firewall", "gossip", "managers"}
 
 // ByCause sorts doctor's checks for people: problems first, then warnings, and a cause before its
 // effects.
