@@ -14,6 +14,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/address"
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/gate"
@@ -22,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
+	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
@@ -37,6 +40,7 @@ type Agent struct {
 	log     *slog.Logger
 	lock    *disk.DirLock
 	evict   chan string
+	restart chan address.End
 	metrics *metrics.Registry
 	journal *journal.Journal
 
@@ -74,7 +78,8 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.NodeName != "" && ident.Name != cfg.NodeName {
 		cfg.Log.Warn("ignoring --node-name, because the node is in a cluster; rename it with 'shoal node update --name'", "name", ident.Name, "node_name_flag", cfg.NodeName)
 	}
-	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, evict: make(chan string, 1)}
+	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, evict: make(chan string, 1),
+		restart: make(chan address.End, 1)}
 	a.setIdentity(ident)
 	a.unfit = unfit
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
@@ -188,6 +193,10 @@ func (a *Agent) Run(ctx context.Context) error {
 				a.log.Info("agent stopped; tasks continue")
 			}
 			return nil
+		case s := <-a.restart:
+			if err := a.replace(ctx, s); err != nil && ctx.Err() == nil {
+				return err
+			}
 		case why := <-a.evict:
 			if a.current() == nil || !a.mu.TryLock() {
 				continue // it leaves already, or has left
@@ -199,6 +208,22 @@ func (a *Agent) Run(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// replace stops a member whose address has changed, or belongs to another machine. Tasks continue.
+func (a *Agent) replace(ctx context.Context, s address.End) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	m := a.current()
+	if m == nil || m.address != s.Of {
+		return nil
+	}
+	a.setMember(nil)
+	m.stop()
+	a.memberR.Lock()
+	a.unfit = s.Err
+	a.memberR.Unlock()
+	return a.resume(ctx)
 }
 
 // resume continues the life in the cluster of node.json. The addresses may
@@ -219,11 +244,21 @@ func (a *Agent) resume(ctx context.Context) error {
 		return nil
 	}
 	var m *member
+	var lost *address.LostError
+	machine := address.Machine{Flag: a.cfg.AdvertiseAddr, Assignment: sync.OnceValue(func() *assignment.Assignment {
+		return cache.New(cache.Config{DataDir: a.cfg.DataDir, Self: a.ident.Get, Log: a.log}).Load()
+	})}
 	for try := 0; ; try++ {
 		id := *a.identity()
-		if err = nil; id.Solo {
+		// A copy of a disk doesn't take over when the original pauses.
+		taken := errors.As(err, &lost) && lost.Taken
+		if id.Solo {
 			err = solo.Place(ctx, &id)
 			a.setIdentity(&id)
+		} else if !taken {
+			if err = machine.Settle(ctx, &id, creds, paths.Present, a.cfg.DataDir, a.log); err == nil {
+				a.setIdentity(&id)
+			}
 		}
 		if err == nil {
 			if m, err = a.newMember(a.identity(), creds); err == nil {
@@ -233,13 +268,12 @@ func (a *Agent) resume(ctx context.Context) error {
 		if try == 0 {
 			a.log.Error("can't start this node's cluster services; retrying", "error", err)
 		}
-		var gone *listen.NotLocalError
-		if errors.As(err, &gone) {
-			gone.Node = a.identity().Name
+		if gone, ok := errors.AsType[*listen.NotLocalError](err); ok {
+			err = &address.LostError{Node: id.Name, Addr: gone.Addr}
 		}
 		a.setStartError(err)
 		a.mu.Unlock()
-		more := try < 30 && sleep.For(ctx, time.Second)
+		more := (try < 30 || taken) && sleep.For(ctx, time.Second)
 		a.mu.Lock()
 		if a.identity().Cluster.ID == "" || a.current() != nil {
 			a.setStartError(nil)
@@ -260,13 +294,6 @@ func (a *Agent) resume(ctx context.Context) error {
 	}
 	a.setMember(m)
 	return nil
-}
-
-func (a *Agent) evicted(why string) {
-	select {
-	case a.evict <- why:
-	default:
-	}
 }
 
 func (a *Agent) current() *member {
@@ -374,6 +401,7 @@ func (a *Agent) handler(local bool) http.Handler {
 		}
 		node(w, r)
 	})
+	mux.Handle("POST "+peer.GreetingPath, inCluster(func(m *member) http.Handler { return m.finder }))
 	mux.HandleFunc(healthPattern, a.health)
 	mux.HandleFunc("GET /health/{port}", a.health)
 	if local {

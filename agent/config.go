@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/proxy"
@@ -170,6 +171,9 @@ type Config struct {
 	Cleanup func() error
 	// HostRoutes are prefixes the machine reaches elsewhere.
 	HostRoutes func() []netip.Prefix
+	// NameServer starts the process that answers the tasks' queries. If it is nil, the agent answers them itself, with
+	// Upstreams, DNSStale and Dial.
+	NameServer NameServerLauncher
 	// Upstreams are the resolvers of the machine, SearchDomains its domains.
 	Upstreams     func() []netip.AddrPort
 	SearchDomains func() []string
@@ -278,6 +282,9 @@ type Prober = paths.Prober
 
 // ProxyMachine starts the proxy of routes, and opens its way to replicas.
 type ProxyMachine = proxy.Machine
+
+// NameServerLauncher starts and finds the processes of the node's name server.
+type NameServerLauncher = nameserver.Launcher
 
 // AddressMachine puts floating addresses on the node, and announces them.
 type AddressMachine = holder.Machine

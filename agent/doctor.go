@@ -28,6 +28,7 @@ func (m *member) checks() []doctor.Check {
 	cfg := m.cfg
 	return []doctor.Check{
 		checks.Membership,
+		m.address.Check,
 		m.renewal.Check,
 		checks.Version,
 		checks.Nodes{Gossip: m.g.Snapshot, Client: m.peer.NodesBy}.Check,

@@ -86,7 +86,13 @@ func (a *Agent) newMember(ident *identity.Identity, creds *peer.Credentials) (*m
 	if err != nil {
 		return nil, err
 	}
-	m.evicted, m.metrics, m.doctor, m.journal = a.evicted, a.metrics, a.doctor, a.journal
+	m.restart, m.metrics, m.doctor, m.journal = a.restart, a.metrics, a.doctor, a.journal
+	m.evicted = func(why string) {
+		select {
+		case a.evict <- why:
+		default:
+		}
+	}
 	return m, nil
 }
 

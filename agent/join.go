@@ -31,6 +31,9 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		return nil, err
 	}
 	defer a.mu.Unlock()
+	if req.Msg.GetRejoin() {
+		return rejoin(ctx, a.current(), req.Msg.GetRemote())
+	}
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
@@ -178,6 +181,21 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	joined := api.Node(m.node())
 	joined.Message = goesOn
 	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: ident.Cluster.ID, Node: joined}), nil
+}
+
+// rejoin tells a member, which may be nil, where one of its managers is now.
+func rejoin(ctx context.Context, m *member, remote string) (*connect.Response[shoalv1.JoinResponse], error) {
+	if m == nil || m.self.Get().Solo {
+		return nil, apierr.Precondition("this node is in no cluster, or hasn't started: see 'shoal doctor', or join with a token")
+	}
+	remote, err := managerAddr(remote)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	if err := m.finder.Ask(ctx, remote); err != nil {
+		return nil, apierr.Precondition("%w", err)
+	}
+	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node())}), nil
 }
 
 func port(hostport string) string {

@@ -9,6 +9,7 @@ import (
 	goruntime "runtime"
 	"sync"
 
+	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/certs"
@@ -25,6 +26,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
@@ -41,7 +43,6 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -61,6 +62,7 @@ type member struct {
 	metrics *metrics.Registry
 	journal *journal.Journal
 	evicted func(reason string) // told once when the managers no longer know this node
+	restart chan<- address.End
 	doctor  func(ctx context.Context, full bool) *shoalv1.DoctorResponse
 
 	// The control port, and the clients of other nodes.
@@ -81,16 +83,18 @@ type member struct {
 	directory *directory.Directory
 	reports   *report.Reporter
 	manager   *manager.Host
+	finder    *address.Finder
 
 	// start creates these.
 	g          *gossip.Gossip
 	data       *dataplane.Dataplane
-	dns        *dns.Server
+	dns        nameserver.Server
 	proxy      *proxy.Proxy
 	kernel     *kernel.Reader
 	claims     *claims.Verifier
 	certs      *certs.Keeper
 	paths      *paths.Watcher
+	address    *address.Watcher
 	addresses  *holder.Keeper
 	encryption *encryption.Status
 	tasks      *runner.Tasks
@@ -202,6 +206,8 @@ func (m *member) start() error {
 	m.run(m.plugins.Run)
 	m.run(m.certs.Run)
 	m.run(m.paths.Run)
+	m.run(m.address.Run)
+	m.run(m.finder.Run)
 	m.run(m.addresses.Run)
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)

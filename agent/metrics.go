@@ -14,7 +14,7 @@ var (
 func (m *member) collectors() []metrics.Collector {
 	return []metrics.Collector{
 		metrics.From(m.g.Collector().Collect),
-		metrics.From(m.dns.Collector().Collect),
+		metrics.From(m.dns.Collect),
 		m.manager.Collect,
 		m.traffic.Collect,
 		m.proxy.Collect,

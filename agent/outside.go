@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/agent/internal/listen"
 )
 
 // checkOutside says why the node doesn't work in a cluster.
@@ -16,7 +16,7 @@ func (a *Agent) checkOutside(ctx context.Context, _ *doctor.Node, r *doctor.Repo
 	a.memberR.RUnlock()
 	var lost *identity.LostError
 	var newer *identity.NewerError
-	if errors.As(unfit, &lost) || errors.As(unfit, &newer) {
+	if errors.As(unfit, &lost) || errors.As(unfit, &newer) || errors.Is(unfit, address.ErrElsewhere) {
 		r.Add("identity", doctor.Error(unfit.Error(), ""))
 	} else if unfit != nil {
 		r.Add("certificate", doctor.Error(unfit.Error(), "run 'shoal leave --force', then 'shoal init' or 'shoal join'"))
@@ -44,8 +44,8 @@ func (a *Agent) startFinding() *doctor.Finding {
 		return new(doctor.Warn("this node's part in its cluster is still starting", "wait a few seconds"))
 	}
 	hint := "the agent retries every second; its log is in 'journalctl -u shoal'"
-	if gone := (*listen.NotLocalError)(nil); errors.As(a.startErr, &gone) {
-		hint = "restore the address; if it changed for good, or this disk is a copy of another node's, run 'shoal leave --force' here and join again"
+	if lost, ok := errors.AsType[*address.LostError](a.startErr); ok {
+		hint = lost.Hint()
 	}
 	return new(doctor.Error("this node can't start its cluster services (its tasks continue): "+doctor.OneLine(a.startErr.Error()), hint))
 }

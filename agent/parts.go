@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/certs"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
@@ -19,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
+	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
@@ -51,6 +53,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 	m.directory = directory.New(directory.Config{
 		Node: id.NodeID, Assignment: m.assigned.Get, Log: m.log,
 		SavedManagers: func() []string { return m.self.Get().Managers },
+		MovedManagers: func() []string { return m.finder.Addrs() },
 		Manager:       func() *control.Manager { return m.manager.Current() },
 		Changed:       func() { m.reports.Wake() },
 	})
@@ -71,6 +74,9 @@ func (m *member) buildControl(addr netip.AddrPort) {
 		Node: m.node, CPUs: m.cfg.CPUs, Labels: m.cfg.Labels, Assignment: m.assigned.Get,
 		Managers: m.client, Log: m.log,
 	})
+	m.finder = address.NewFinder(address.FinderConfig{
+		Self: m.self.Get, Assignment: m.assigned.Get, Peer: m.peer, Silence: m.reports.Silence,
+	})
 	m.manager = manager.New(m.ctx, manager.Config{
 		DataDir: m.cfg.DataDir, Self: m.self.Get, Managers: m.client, Serve: m.fwd.SetManager,
 		Changed: m.reports.Wake, Log: m.log,
@@ -81,7 +87,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 			return control.ManagerConfig{
 				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
-				DefaultIssuer: m.cfg.DefaultIssuer,
+				DefaultIssuer: m.cfg.DefaultIssuer, Moved: m.finder.Moved,
 			}
 		},
 	})
@@ -99,16 +105,19 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Certificates: m.certs.Current, Answer: m.certs.Answer,
 		Machine: m.cfg.Proxy, Changed: m.reports.Wake, Log: m.log,
 	})
+	m.dns = nameserver.New(nameserver.Config{
+		Launcher: m.cfg.NameServer, Runtime: m.cfg.Runtime, Log: m.log,
+		DNS: dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log},
+	})
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
-		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane,
+		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane, Names: m.dns.Plane,
 		Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
 		OnPass: func(plane string, p reconcile.Pass) {
 			m.metrics.Passed(plane, p)
 			m.encryption.Observed()
 		},
 	})
-	m.dns = dns.NewServer(dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log})
 	m.kernel = &kernel.Reader{
 		Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops,
 	}
@@ -124,6 +133,10 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },
 	})
+	m.address = &address.Watcher{
+		Machine: address.Machine{Flag: m.cfg.AdvertiseAddr, Assignment: m.assigned.Get}, Self: m.self,
+		Ends: m.restart, Changed: m.reports.Wake,
+	}
 	m.addresses = holder.New(holder.Config{
 		Machine: m.cfg.Addresses, Node: id.NodeID, Assignment: m.assigned.Get, Notes: m.g, Plane: m.data,
 		Present: paths.Present, Proxy: m.proxy.Serving, Changed: m.reports.Wake, Log: m.log,
@@ -148,7 +161,7 @@ func (m *member) buildTasks(id identity.Identity) {
 	})
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(),
-		Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
+		Probed: m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),

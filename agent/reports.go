@@ -37,6 +37,7 @@ func (m *member) reported() report.Node {
 			listeners.Report,
 			canaries.Report,
 			m.directory.Report,
+			m.address.Report,
 			m.paths.Report,
 			m.addresses.Report,
 		},
@@ -44,7 +45,8 @@ func (m *member) reported() report.Node {
 			m.mover.Changed(resp.VolumesIndex)
 			m.images.Reported(req, resp)
 		},
-		Evicted: m.evicted,
+		Evicted:   m.evicted,
+		Displaced: m.address.Displaced,
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -50,7 +49,7 @@ func (m sources) Check(v *spec.View) {
 
 // Names implements dataplane.Sources.
 func (m sources) Names(v *spec.View, nodes []spec.Node) {
-	m.dns.SetZone(m.dns.Zone().Update(v, dns.ZoneOptions{Nodes: nodes}))
+	m.dns.Set(v, nodes)
 }
 
 // Gone resets the connections of this node's tasks to removed virtual IPs, after the kernel has

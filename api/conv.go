@@ -331,7 +331,7 @@ func ToUpdateStatus(u *shoalv1.UpdateStatus) *spec.UpdateStatus {
 // Service is s on the wire; running is the leader's count.
 func Service(s spec.Service, running int) *shoalv1.Service {
 	out := &shoalv1.Service{Id: s.ID, Spec: ServiceSpec(s.Spec), Version: s.Version, CreatedMs: s.Created, Running: int32(running),
-		Ports: Ports(s.Ports), Ingress: s.Ingress, UpdatedMs: s.Updated}
+		Ports: Ports(s.Ports), Ingress: s.Ingress, MoreIngress: s.MoreIngress, UpdatedMs: s.Updated}
 	for _, v := range s.VIPs {
 		out.Vips = append(out.Vips, &shoalv1.VIPs{Network: v.Network, Addrs: texts(v.Addrs)})
 	}
@@ -348,7 +348,8 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 
 // ToService is the inverse of Service, but for the count.
 func ToService(s *shoalv1.Service) (spec.Service, error) {
-	out := spec.Service{ID: s.GetId(), Version: s.GetVersion(), Created: s.GetCreatedMs(), Ingress: s.GetIngress()}
+	out := spec.Service{ID: s.GetId(), Version: s.GetVersion(), Created: s.GetCreatedMs(), Ingress: s.GetIngress(),
+		MoreIngress: s.GetMoreIngress()}
 	out.Updated = s.GetUpdatedMs()
 	var err error
 	if out.Ports, err = ToPorts(s.GetPorts()); err != nil {
@@ -464,6 +465,9 @@ func Node(n spec.Node) *shoalv1.NodeInfo {
 		CreatedMs: n.Created, DataPath: n.DataPath, Platform: n.Platform, Containers: n.Containers, ContainersWhy: n.ContainersWhy, PublicKey: n.PublicKey, CertificateEndMs: n.CertEnd, CertificateRoot: n.CertRoot, Level: int32(n.Level), Build: n.Build, NanoCpus: n.NanoCPUs, Memory: n.Memory, EngineLabels: n.EngineLabels,
 		Encrypts: n.Encrypts, EncryptsWhy: n.EncryptsWhy, EncryptionKeys: EncryptionKeys(n.EncryptionKeys),
 		VolumePlugins: n.VolumePlugins}
+	if c := n.CutOff; c != nil {
+		out.CutOff = &shoalv1.CutOff{SinceMs: c.Since, Cause: Cause(c.Cause), Networks: c.Networks, Doubtful: c.Doubtful}
+	}
 	for to, a := range map[*string]netip.Addr{&out.Addr: n.Addr, &out.ListenAddr: n.ListenAddr, &out.DataPathAddr: n.DataPathAddr} {
 		if a.IsValid() {
 			*to = a.String()
@@ -479,6 +483,10 @@ func ToNode(n *shoalv1.NodeInfo) (spec.Node, error) {
 		Created: n.GetCreatedMs(), DataPath: n.GetDataPath(), Platform: n.GetPlatform(), Containers: n.GetContainers(), ContainersWhy: n.GetContainersWhy(), PublicKey: n.GetPublicKey(), CertEnd: n.GetCertificateEndMs(), CertRoot: n.GetCertificateRoot(), Level: int(n.GetLevel()), Build: n.GetBuild(), NanoCPUs: n.GetNanoCpus(), Memory: n.GetMemory(), EngineLabels: n.GetEngineLabels(),
 		Encrypts: n.GetEncrypts(), EncryptsWhy: n.GetEncryptsWhy(), EncryptionKeys: ToEncryptionKeys(n.GetEncryptionKeys()),
 		VolumePlugins: n.GetVolumePlugins()}
+	if c := n.GetCutOff(); c != nil {
+		out.CutOff = &spec.CutOff{Since: c.GetSinceMs(), Cause: ToCause(c.GetCause()), Networks: c.GetNetworks(),
+			Doubtful: c.GetDoubtful()}
+	}
 	for to, s := range map[*netip.Addr]string{&out.Addr: n.GetAddr(), &out.ListenAddr: n.GetListenAddr(), &out.DataPathAddr: n.GetDataPathAddr()} {
 		if s == "" {
 			continue

@@ -178,49 +178,7 @@ func (m *Manager) failing(id string, faults []*shoalv1.ReportRequest_Fault) {
 	}
 }
 
-// darkens notes which nodes don't answer a node over VXLAN.
-func (m *Manager) darkens(id string, peers []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(peers) == 0 {
-		delete(m.dark, id)
-	} else if m.faults != nil { // while this manager leads
-		if m.dark == nil {
-			m.dark = map[string][]string{}
-		}
-		m.dark[id] = peers[:min(len(peers), spec.MaxNodes)]
-	}
-}
-
-// darkPaths lists by node the names of the others that it does not reach, or is not
-// reached by, over the data path.
-func (m *Manager) darkPaths(st *state.State) map[string][]string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.dark) == 0 {
-		return nil
-	}
-	names, others := map[string]string{}, map[string][]string{}
-	for _, n := range st.Nodes() {
-		if n.Status == spec.NodeReady {
-			names[n.ID] = n.Name
-		}
-	}
-	for id, peers := range m.dark {
-		for _, p := range peers {
-			if a, b := names[id], names[p]; a != "" && b != "" && id != p {
-				others[id], others[p] = append(others[id], b), append(others[p], a)
-			}
-		}
-	}
-	for id, ns := range others {
-		slices.Sort(ns)
-		others[id] = slices.Compact(ns)
-	}
-	return others
-}
-
-// unreachedText says what darkPaths does of one node; "" for nothing.
+// unreachedText names the nodes that one node exchanges no packets with. It returns "" if there are none.
 func unreachedText(names []string, port int) string {
 	if len(names) == 0 {
 		return ""

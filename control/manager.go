@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
+	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
@@ -89,6 +90,8 @@ type ManagerConfig struct {
 	// Present reports whether the machine at an address responds, with or without an agent. In a
 	// large cluster it takes the place of Liveness; nil: only silence counts there.
 	Present func(ctx context.Context, addr netip.AddrPort) bool
+	// Moved returns the control address to which a manager has moved before the log could say so, or "". It may be nil.
+	Moved func(id string) string
 	// HostRoutes are prefixes that this machine reaches elsewhere: no new
 	// subnet may overlap one.
 	HostRoutes func() []netip.Prefix
@@ -118,6 +121,7 @@ type Manager struct {
 
 	certificates *routecerts.Keeper
 	leases       *leases.Keeper
+	reach        *reach.Keeper
 
 	watching atomic.Int64 // streams of Watch
 
@@ -136,7 +140,6 @@ type Manager struct {
 	levels     map[string]int                            // by node: feature level of its build
 	adding     string                                    // node that is in raft's configuration, or about to be, before that is committed
 	findings   map[string]map[string]*shoalv1.Finding    // by node and task
-	dark       map[string][]string                       // by node: those that do not answer it over VXLAN
 	images     map[string]heldImages                     // by node; nil: this manager does not lead
 	attaching  attaching                                 // has its own lock
 	moving     moveProgress                              // has its own lock
@@ -170,6 +173,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		Read: m.fsm.read, Next: m.fsm.next, Propose: m.Propose, DefaultIssuer: cfg.DefaultIssuer, Log: cfg.Log,
 	})
 	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
+	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
+		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -188,6 +193,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	}
 	m.trans = newTransport(cfg.RaftListener.Borrow(), cfg.Peer, m.address(), logger, m.admit, once(func() uint64 { return m.raft.CurrentTerm() }),
 		once(func() uint64 { return m.raft.LastIndex() }), func() { wake(m.wakeVoters) }, ready)
+	m.trans.dialer.moved = cfg.Moved
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
 	rc.HeartbeatTimeout, rc.ElectionTimeout = cfg.Tuning.Heartbeat, cfg.Tuning.Election
@@ -390,12 +396,13 @@ func (m *Manager) lead(ctx context.Context) {
 		}
 		return
 	}
+	m.reach.Begin()
 	now := time.Now()
 	m.mu.Lock()
 	m.leadership, m.verified, m.began, m.told = ctx, now, now, map[string]bool{}
 	m.lastSeen, m.applied, m.faults, m.ready, m.shows = map[string]time.Time{}, map[string]uint64{}, map[string][]*shoalv1.ReportRequest_Fault{}, map[string]bool{}, map[string]string{}
 	m.gossipSeen, m.levels = map[string]gossipSeen{}, map[string]int{}
-	m.dark, m.images = map[string][]string{}, map[string]heldImages{}
+	m.images = map[string]heldImages{}
 	m.reports, m.halting = &budgets{}, nil
 	m.findings = map[string]map[string]*shoalv1.Finding{}
 	m.mu.Unlock()
@@ -410,6 +417,7 @@ func (m *Manager) lead(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { m.schedule(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
+	wg.Go(func() { m.reach.Lead(ctx) })
 	wg.Go(func() { m.leases.Lead(ctx, term) })
 	wg.Go(func() { once.Forget(ctx, m.fsm.read, m.Propose) })
 	wg.Go(func() { m.judgeCanaries(ctx) })

@@ -1,10 +1,10 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 	"time"
 
@@ -365,7 +365,7 @@ func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.Li
 func (s *service) taskInfo(st *state.State, t spec.Task, faults map[string][]*shoalv1.NodeFault) *shoalv1.Task {
 	w := api.Task(t)
 	w.Faults, w.Revision, w.VolumeNote = faults[t.ID], st.TaskRevision(t.ID), st.VolumeNote(t.ID)
-	w.Finding, w.Canary = s.m.findingOf(t), st.InCanary(t)
+	w.Finding, w.Canary = cmp.Or(s.m.findingOf(t), cutOffFinding(st, t)), st.InCanary(t)
 	return w
 }
 
@@ -419,16 +419,16 @@ func (s *service) ListNodes(_ context.Context, req *connect.Request[shoalv1.List
 func (s *service) nodeList(st *state.State, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
 	resp := &shoalv1.ListNodesResponse{}
 	ns, err := pick(req.Refs, st.Nodes, st.Node)
-	dark, port := s.m.darkPaths(st), 0
+	dark, port := s.m.reach.Unreached(st), 0
 	if c, ok := st.Cluster(); ok {
 		port = c.DataPathPort
 	}
 	for _, n := range ns {
 		info := s.nodeInfo(n)
 		info.Findings = s.m.nodeFindings(st, n)
-		if d := dark[n.ID]; len(d) > 0 {
-			info.Unreached = d
-			info.Message = strings.TrimPrefix(info.Message+"; "+unreachedText(d, port), "; ")
+		info.Unreached = dark[n.ID]
+		if text := pathText(st, n, info.Unreached, port); text != "" {
+			info.Message = strings.TrimPrefix(info.Message+"; "+text, "; ")
 		}
 		resp.Nodes = append(resp.Nodes, info)
 	}
@@ -615,6 +615,13 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		return nil, rpcError(err)
 	}
 	bound(r)
+	now, err := withAddrs(known, r, s.m.level())
+	if err != nil {
+		return nil, invalid(err)
+	}
+	if now.Addr != known.Addr && answersAt(ctx, s.m.cfg.Peer, known) {
+		return nil, runsElsewhere(known)
+	}
 	s.m.seen(r.Node)
 	s.m.halts(r.Node, r.Halting)
 	s.m.hearAddresses(known, r.GetAddresses()) // first, or Watch would show its old report as up to date
@@ -626,12 +633,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.showing(r.Node, r.CertificateRoot)
 	s.m.runs(r.Node, int(r.Level))
 	s.m.sees(r.Node, gossipSeen{newest: r.GossipKey, used: r.GossipKeyUsed})
-	s.m.darkens(r.Node, r.DarkPeers)
-	now := known
 	if r.Addr != "" {
-		if now.Addr, err = netip.ParseAddr(r.Addr); err != nil {
-			return nil, invalid(fmt.Errorf("address of node %s: %q is not an IP address", known.Name, r.Addr))
-		}
 		now.ControlPort, now.GossipPort, now.DataPath = int(r.ControlPort), int(r.GossipPort), r.DataPath
 		now.Platform, now.Containers, now.ContainersWhy = r.Platform, r.Containers, r.ContainersWhy
 		now = s.m.withLevel(now, r.Level, r.Build)
@@ -646,6 +648,9 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		if err := s.m.refreshNode(ctx, now); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.m.reach.Hear(ctx, r.Node, pathsOf(r), func() error { return s.m.spend(ctx, r.Node) }); err != nil {
+		return nil, err
 	}
 	if len(r.Tasks) > 0 {
 		cmd := &state.ReportTasks{Node: r.Node, Now: time.Now().UnixMilli(), Tasks: map[string]spec.TaskStatus{}}

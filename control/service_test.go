@@ -681,6 +681,15 @@ func TestReportsKeepNodesReady(t *testing.T) {
 	if err != nil || status() != spec.NodeDown {
 		t.Errorf("while its kernel does not follow: %s, %v", status(), err)
 	}
+	// A copy of its disk can't take its place while it answers.
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9"}))
+	if connect.CodeOf(err) != connect.CodeFailedPrecondition {
+		t.Errorf("a report from another address: %v", err)
+	}
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Wiring: true}))
+	if err != nil {
+		t.Fatal(err)
+	}
 	// With another address, as a laptop comes back.
 	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9", ControlPort: 1, GossipPort: 2, DataPath: "nft"}))
 	if err != nil {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type transport struct {
 	admit                  func(peer.Caller, any) error // nil command: the connection itself
 	term                   func() uint64                // this node's
 	followers              followers
+	dialer                 *dialLayer
 
 	consume chan raft.RPC
 	done    chan struct{}
@@ -48,7 +50,8 @@ const transportTimeout = 2 * time.Second
 // entry here. caughtUp is called when a follower has the whole log for the first time.
 func newTransport(ln net.Listener, p *peer.Peer, addr raft.ServerAddress, logger hclog.Logger, admit func(peer.Caller, any) error, term, last func() uint64, caughtUp func(), ready <-chan struct{}) *transport {
 	t := &transport{log: logger, listener: ln, admit: admit, term: term, followers: followers{last: last, note: caughtUp}, consume: make(chan raft.RPC), done: make(chan struct{}), inbound: map[string]*inbound{}}
-	t.NetworkTransport = newNetworkTransport(&dialLayer{peer: p, addr: addr, done: make(chan struct{})}, logger)
+	t.dialer = &dialLayer{peer: p, addr: addr, done: make(chan struct{})}
+	t.NetworkTransport = newNetworkTransport(t.dialer, logger)
 	t.wg.Go(func() { // ends with the listener
 		select {
 		case <-ready:
@@ -349,10 +352,11 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 
 // dialLayer only dials.
 type dialLayer struct {
-	peer *peer.Peer
-	addr raft.ServerAddress
-	done chan struct{}
-	once sync.Once
+	peer  *peer.Peer
+	addr  raft.ServerAddress
+	moved func(id string) string // see ManagerConfig
+	done  chan struct{}
+	once  sync.Once
 }
 
 // Dial implements raft.StreamLayer.
@@ -360,6 +364,9 @@ func (l *dialLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.
 	id, addr, ok := strings.Cut(string(target), "@")
 	if !ok {
 		return nil, fmt.Errorf("raft peer %q has no ID", target)
+	}
+	if l.moved != nil {
+		addr = cmp.Or(l.moved(id), addr)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

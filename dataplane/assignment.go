@@ -90,9 +90,7 @@ func (a *Assignment) SameNodes(b *Assignment) bool {
 func (a *Assignment) Everywhere() []string {
 	var out []string
 	for _, s := range a.AllServices().With(spec.Exposed) {
-		if s.Ingress != "" {
-			out = append(out, s.Ingress)
-		}
+		out = append(out, s.Ingresses()...)
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

@@ -34,6 +34,7 @@ type inputs struct {
 	// managers and heard cache parts between Views; nil: no cache.
 	managers *managers
 	heard    *heard
+	leavers  *leavers // nil: nothing is remembered
 }
 
 // managers caches the parts of a View that depend on the assignment only.
@@ -123,7 +124,7 @@ func (in inputs) met() bool {
 	return true
 }
 
-// compose returns a View of the sources. It is pure.
+// compose returns a View of the sources. It changes only their caches.
 //
 // A network is present on this node from the moment that a task on it is assigned here until
 // the last such task's namespace is gone. It is also present while it has a published port,
@@ -135,7 +136,7 @@ func compose(in inputs) *spec.View {
 		Underlay: in.underlay, Encryption: in.encryption, EncryptAll: in.encryptAll,
 		Complete: in.assigned.Known() && in.gossip != nil && in.gossip.Synced && in.adopted && (!in.first || in.met()),
 	}
-	k := cmp.Or(in.managers, &managers{})
+	k, left := cmp.Or(in.managers, &managers{}), cmp.Or(in.leavers, &leavers{})
 	present := map[string]bool{}
 	for _, s := range in.sandboxes {
 		for _, a := range s.Attachments {
@@ -157,14 +158,23 @@ func compose(in inputs) *spec.View {
 				len(s.Spec.Routes) > 0 {
 				// A bridge network exists on one node only.
 				// An encrypted one exists only on nodes with WireGuard.
-				if n, ok := in.assigned.Network(s.Ingress); ok && (n.Node == "" || n.Node == in.self) && (!n.Encrypted || in.underlay.EncryptionPort != 0) {
-					present[n.ID] = true
+				for _, id := range s.Ingresses() {
+					if n, ok := in.assigned.Network(id); ok && (n.Node == "" || n.Node == in.self) && (!n.Encrypted || in.underlay.EncryptionPort != 0) {
+						present[n.ID] = true
+					}
 				}
 			}
 		}
 		k.take(in, present)
 		v.Networks, v.Agents, v.Labels = k.networks, append(k.agents, in.own...), k.labels
 		v.Services, v.Catalog, v.Entries = k.copies, k.services, k.entries
+		for _, n := range left.note(k.services, k.networks) {
+			if !present[n.ID] {
+				present, v.Networks = maps.Clone(present), append(slices.Clone(v.Networks), n)
+				present[n.ID] = true
+				spec.SortNetworks(v.Networks)
+			}
+		}
 	}
 	if in.gossip != nil {
 		v.Peers = peers(in, k.partners)
@@ -185,10 +195,16 @@ func compose(in inputs) *spec.View {
 		})
 		if known {
 			s.Ports, s.Service, s.Egress = hostPorts[s.Task], services[s.Task], in.egresses[s.Task]
+			if was := left.removed(s.Service); was != nil {
+				s.Ports = slices.DeleteFunc(slices.Clone(was.Ports), func(p spec.Port) bool { return p.Mode != spec.PortHost })
+			}
 			v.Sandboxes = append(v.Sandboxes, s)
 		}
 	}
 	v.SortHere()
+	if left.keep(v) {
+		return compose(in) // without a network that was kept
+	}
 	return v
 }
 

@@ -60,6 +60,8 @@ type Config struct {
 	Policy   policy.Dataplane         // nil: everything is allowed
 	// Proxy makes the loop of the proxy's plane. If it is nil or returns nil, the node serves no routes.
 	Proxy func(reconcile.Options) ProxyLoop
+	// Names makes the loop that passes what Sources.Names got to another process. It may be nil, or return nil.
+	Names func(reconcile.Options) NamesLoop
 	// Watch reports changes in the kernel until ctx ends; nil: the planes poll only.
 	Watch   func(ctx context.Context, changed func([]overlay.Change))
 	Poll    time.Duration // between passes that nothing asked for; 0: reconcile.DefaultPeriod
@@ -136,6 +138,7 @@ type made struct {
 	of          *Assignment
 	managers    managers
 	heard       heard
+	leavers     leavers
 	sockets     map[string]socketServers // by network
 	egresses    egresses
 	view, shown *spec.View // nil: none yet
@@ -176,6 +179,11 @@ func New(cfg Config) *Dataplane {
 	if cfg.Proxy != nil {
 		if loop := cfg.Proxy(options(len(d.planes))); loop != nil {
 			d.planes = append(d.planes, &proxyPlane{ProxyLoop: loop, d: d})
+		}
+	}
+	if cfg.Names != nil {
+		if loop := cfg.Names(options(len(d.planes))); loop != nil {
+			d.planes = append(d.planes, namesPlane{loop})
 		}
 	}
 	d.progress = newProgress(len(d.planes))
@@ -297,6 +305,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		self:     d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
 		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(),
 		standIn: standIns, verdicts: verdicts, managers: &d.made.managers, heard: &d.made.heard,
+		leavers: &d.made.leavers,
 	})
 	if v.Complete {
 		d.waited.Store(true) // don't wait for nodes that join later
@@ -329,8 +338,8 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 			p.held = n > 0
 		}
 		d.view.Store(shown)
-		// Until the first complete View, DNS queries wait in their sockets. A starting agent
-		// would otherwise answer that names it hasn't heard of don't exist.
+		// Until the first complete View, the name server keeps what it has, or lets queries wait.
+		// It would otherwise answer that names don't exist which this agent hasn't heard of yet.
 		if v.Complete || d.namesDue.Load() {
 			src.Names(shown, nodes)
 		}

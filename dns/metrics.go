@@ -110,17 +110,31 @@ func (m *metrics) answered(qtype uint16, rcode, source int, start time.Time) {
 	m.seconds[source].Observe(time.Since(start).Seconds())
 }
 
-// quick counts an answer of [Zone.quick], which has the question's type where the
-// question in has it.
-func (m *metrics) quick(in, out []byte, start time.Time) {
+// tally counts the answers of [Zone.quick] to one batch: for A, and for AAAA.
+type tally [2]int
+
+// add counts the answer to a query that [Zone.quick] has accepted.
+func (t *tally) add(query []byte) {
 	off := headerLen
-	for off < len(in) && in[off] != 0 {
-		off += 1 + int(in[off])
+	for query[off] != 0 {
+		off += 1 + int(query[off])
 	}
-	if off+3 > len(in) {
-		return // no answer of quick's
+	if binary.BigEndian.Uint16(query[off+1:]) == mdns.TypeA {
+		t[0]++
+	} else {
+		t[1]++
 	}
-	m.answered(binary.BigEndian.Uint16(in[off+1:]), int(out[3]&0xf), fromCluster, start)
+}
+
+// quick counts the answers of a tally, which all are NOERROR.
+func (m *metrics) quick(t tally, start time.Time) {
+	took := time.Since(start).Seconds()
+	for qtype, n := range t {
+		m.queries[qtype][mdns.RcodeSuccess].Add(float64(n))
+		for range n {
+			m.seconds[fromCluster].Observe(took)
+		}
+	}
 }
 
 // replied counts an answer that is a message; nil is none.

@@ -1,6 +1,7 @@
 package dns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ const (
 	advertisedUDP = 1232
 	minUDP        = 512 // RFC 1035 section 4.2.1
 	tcpIdle       = 10 * time.Second
+	tcpLastIdle   = 250 * time.Millisecond // once the server ends
 	// tcpConns are the connections of a task at once. For another the one goes
 	// that has been idle for longest (RFC 7766 section 6.2.3).
 	tcpConns     = 1024
@@ -56,7 +58,10 @@ type Config struct {
 	// Reachable tells whether the node has a route to an address outside of the cluster. nil:
 	// its own routes say so.
 	Reachable func(netip.Addr) bool
-	Log       *slog.Logger
+	// Finish is how long Serve goes on after its context has ended, to answer the queries that it has
+	// taken. 0: half a second.
+	Finish time.Duration
+	Log    *slog.Logger
 }
 
 // Server answers the questions of tasks.
@@ -133,7 +138,7 @@ func (s *Server) Serve(ctx context.Context, asker func() *Asker, pc net.PacketCo
 	stop := context.AfterFunc(ctx, func() {
 		_ = udp.SetReadDeadline(time.Unix(1, 0))
 		ln.Close()
-		time.AfterFunc(lastAnswers, give)
+		time.AfterFunc(cmp.Or(s.cfg.Finish, lastAnswers), give)
 	})
 	defer func() {
 		if stop() { // the socket has failed
@@ -146,84 +151,15 @@ func (s *Server) Serve(ctx context.Context, asker func() *Asker, pc net.PacketCo
 	case <-ctx.Done():
 		return nil
 	}
-	wg.Go(func() { s.serveTCP(ctx, who, ln) })
-	return s.serveUDP(ctx, fctx, &wg, who, udp)
+	wg.Go(func() { s.serveTCP(ctx, fctx, who, ln) })
+	return (&udpServer{s, who, udp, &wg}).serve(ctx, fctx)
 }
 
 // lastAnswers is for how long the end of a server waits for other name servers' answers
 // to what was asked before; then those who asked hear that there is none, and ask again.
 const lastAnswers = 500 * time.Millisecond
 
-// readRetry is the pause after a failed read of a UDP socket.
-const readRetry = 10 * time.Millisecond
-
-// maxQuery is the longest query over UDP, in bytes; longer ones are malformed. A name has at most
-// 255, and each task has a buffer of this size.
-const maxQuery = 4096
-
-// serveUDP takes questions until ctx ends; those that are forwarded go on until fctx does.
-func (s *Server) serveUDP(ctx, fctx context.Context, wg *sync.WaitGroup, who *asking, udp *net.UDPConn) error {
-	in := make([]byte, maxQuery)
-	out := make([]byte, maxUDP)
-	var quick scratch
-	for {
-		n, from, err := udp.ReadFromUDPAddrPort(in)
-		if err != nil {
-			if ctx.Err() != nil {
-				return nil
-			}
-			if errors.Is(err, net.ErrClosed) {
-				return err
-			}
-			// An ICMP error for an answer to a program that has gone. The pause is for
-			// errors that last.
-			time.Sleep(readRetry)
-			continue
-		}
-		start := time.Now()
-		if b := s.zone.Load().quick(who.asker(), in[:n], &quick); b != nil {
-			_, _ = udp.WriteToUDPAddrPort(b, from)
-			s.metrics.quick(in[:n], b, start)
-			continue
-		}
-		req, rcode := parse(in[:n])
-		if rcode == drop {
-			s.metrics.dropped.Inc()
-			continue
-		}
-		size := udpSize(req)
-		resp, up := s.answer(who.asker(), req, rcode)
-		if up == nil {
-			if b := pack(resp, size, out); b != nil {
-				_, _ = udp.WriteToUDPAddrPort(b, from)
-			}
-			s.metrics.replied(resp, fromCluster, start)
-			continue
-		}
-		place := s.forwards.try(who)
-		if place == nil {
-			resp := failure(req, mdns.RcodeServerFailure)
-			if b := pack(resp, size, out); b != nil {
-				_, _ = udp.WriteToUDPAddrPort(b, from)
-			}
-			s.metrics.replied(resp, fromCluster, start)
-			continue
-		}
-		up.who = who
-		wg.Go(func() {
-			defer place.release()
-			buf := s.buffers.Get().(*[]byte)
-			defer s.buffers.Put(buf)
-			resp, source := s.outside(fctx, up, req)
-			s.metrics.replied(resp, source, start)
-			if b := pack(resp, size, *buf); b != nil {
-				_, _ = udp.WriteToUDPAddrPort(b, from)
-			}
-		})
-	}
-}
-
-func (s *Server) serveTCP(ctx context.Context, who *asking, ln net.Listener) {
+func (s *Server) serveTCP(ctx, fctx context.Context, who *asking, ln net.Listener) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var open clients
@@ -247,7 +183,7 @@ func (s *Server) serveTCP(ctx context.Context, who *asking, ln net.Listener) {
 		}
 		wg.Go(func() {
 			defer open.remove(cl)
-			s.serveConn(ctx, who, cl)
+			s.serveConn(fctx, ctx, who, cl)
 		})
 	}
 }
@@ -298,14 +234,16 @@ func (cs *clients) remove(c *client) {
 }
 
 // serveConn answers the questions of one TCP connection, in the order that
-// answers are known (RFC 7766 section 7).
-func (s *Server) serveConn(ctx context.Context, who *asking, c *client) {
+// answers are known (RFC 7766 section 7). After the end of accepting, it closes the connection at its next pause.
+func (s *Server) serveConn(ctx, accepting context.Context, who *asking, c *client) {
 	var wg sync.WaitGroup
 	defer c.Close()
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
+	hurry := func() { _ = c.SetReadDeadline(time.Now().Add(tcpLastIdle)) }
+	defer context.AfterFunc(accepting, hurry)()
 	var mu sync.Mutex
 	write := func(m *mdns.Msg) {
 		m.Compress = true
@@ -328,6 +266,9 @@ func (s *Server) serveConn(ctx context.Context, who *asking, c *client) {
 	var head [2]byte
 	for ctx.Err() == nil {
 		_ = c.SetReadDeadline(time.Now().Add(tcpIdle))
+		if accepting.Err() != nil {
+			hurry()
+		}
 		if ctx.Err() != nil {
 			return
 		}

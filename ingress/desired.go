@@ -24,7 +24,8 @@ func Desired(v *spec.View) State {
 	}
 	s.Complete = v.Complete
 	b := &builder{v: v, self: self, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{},
-		taken: map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{},
+		entered: make(map[any]*network),
+		taken:   map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{},
 		services: v.AllServices().With(spec.Exposed), own: v.AllEndpoints().On(v.Self), routed: map[tableKey]bool{}}
 	const perPort = 4 // Port, Entry, Route and Private
 	s.Set, s.owners = objects.Sized[Object](perPort*len(b.services)), make(map[any]objects.Owner, len(b.services))
@@ -90,11 +91,12 @@ type builder struct {
 	services []*spec.Service
 	own      []*spec.Endpoint // of this node
 	*State
-	nets   map[string]*network // by ID
-	slots  map[localKey]bool
-	taken  map[sourcePortsKey]takenPorts
-	direct map[tableKey]bool // tables that have their Direct addresses
-	routed map[tableKey]bool // tables that have their nodes
+	nets    map[string]*network // by ID
+	slots   map[localKey]bool
+	entered map[any]*network // the last one of each port, by its key
+	taken   map[sourcePortsKey]takenPorts
+	direct  map[tableKey]bool // tables that have their Direct addresses
+	routed  map[tableKey]bool // tables that have their nodes
 }
 
 // at tells whether a port is published to clients of a family. A port of a floating address gets its IP address.
@@ -109,11 +111,21 @@ func (b *builder) at(p *spec.Port, v6 bool) bool {
 	return !p.Addr.IsValid() || p.Addr.Is6() == v6
 }
 
+// service publishes a service's ports on the first of its networks that has an IP version. The others get all but the
+// host's rule, because other nodes may lead the ports there.
 func (b *builder) service(svc *spec.Service, v6 bool) {
-	n := b.nets[svc.Ingress]
-	if n == nil {
-		return
+	for _, id := range svc.Ingresses() {
+		if n := b.nets[id]; n != nil && n.has(v6) {
+			b.serviceOn(svc, n, v6)
+		}
 	}
+}
+
+func (n *network) has(v6 bool) bool {
+	return slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Addr().Is6() == v6 })
+}
+
+func (b *builder) serviceOn(svc *spec.Service, n *network, v6 bool) {
 	for _, p := range svc.Ports {
 		if !b.at(&p, v6) {
 			continue
@@ -134,11 +146,29 @@ func (b *builder) service(svc *spec.Service, v6 bool) {
 			b.nodes(n, v6)
 		case spec.PortLocal:
 			takes, drains := localBackends(b.own, svc.ID, n.Network, v6)
-			if !v6 || n.Has6() {
-				b.local(n, owner, p, v6, takes, drains)
+			if len(takes) == 0 {
+				takes, drains = b.stopping(n, drains)
 			}
+			b.local(n, owner, p, v6, takes, drains)
 		}
 	}
+}
+
+// stopping splits draining addresses into those of tasks that are being stopped, and the others. A port that has no
+// other replica on this node leads to the former, so a balancer outside loses nothing before its checks notice.
+func (b *builder) stopping(n *network, drains []netip.Addr) (stopping, others []netip.Addr) {
+	for _, a := range drains {
+		if slices.ContainsFunc(b.v.Sandboxes, func(sb spec.Sandbox) bool {
+			return sb.Stopping && slices.ContainsFunc(sb.Attachments, func(at spec.Attachment) bool {
+				return at.Network == n.ID && slices.Contains(at.Addrs, a)
+			})
+		}) {
+			stopping = append(stopping, a)
+		} else {
+			others = append(others, a)
+		}
+	}
+	return stopping, others
 }
 
 // sandbox publishes what leads to one task.
@@ -150,7 +180,7 @@ func (b *builder) sandbox(sb spec.Sandbox, v6 bool) {
 	if !ok {
 		return
 	}
-	drains := slices.ContainsFunc(b.own, func(e *spec.Endpoint) bool {
+	drains := !sb.Stopping && slices.ContainsFunc(b.own, func(e *spec.Endpoint) bool {
 		return e.Task == sb.Task && e.Network == n.ID && e.State == spec.EndpointDraining
 	})
 	owner := objects.Owner{Kind: objects.Task, ID: sb.Task, Name: sb.Name}
@@ -170,9 +200,12 @@ func (b *builder) sandbox(sb spec.Sandbox, v6 bool) {
 }
 
 // defaultRoute finds where a task's default route is: on its first network that
-// has a way out.
+// has a way out, and that it hasn't yielded to another.
 func (b *builder) defaultRoute(sb spec.Sandbox, v6 bool) (*network, netip.Addr, bool) {
-	for _, a := range sb.Attachments {
+	kept := slices.DeleteFunc(slices.Clone(sb.Attachments), func(a spec.Attachment) bool {
+		return a.Leaving != 0 && a.Leaving <= sb.Yielded
+	})
+	for _, a := range append(kept, sb.Attachments...) {
 		n := b.nets[a.Network]
 		if n == nil {
 			continue
@@ -186,13 +219,15 @@ func (b *builder) defaultRoute(sb spec.Sandbox, v6 bool) (*network, netip.Addr, 
 	return nil, netip.Addr{}, false
 }
 
-// port adds one published port, unless another has it.
+// port adds one published port, unless another owner has it. The host leads it to the first network that is given.
 func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.AddrPort) bool {
 	o := Port{Addr: p.Addr, Published: p.Published, Protocol: p.Protocol, To: to, NAT: p.NAT}
-	if b.Get(o.Key()) != nil {
+	if other, taken := b.Get(o.Key()).(Port); !taken {
+		b.Add(o)
+	} else if b.owners[o.Key()] != owner || b.entered[o.Key()] == n || other.To == to {
 		return false
 	}
-	b.Add(o)
+	b.entered[o.Key()] = n
 	b.owners[o.Key()] = owner
 	v6 := to.Addr().Is6()
 	if p.Floating != "" {
@@ -312,7 +347,8 @@ func HealthAt(v *spec.View, address string, published uint16, protocol string) (
 				continue
 			}
 			ok = true
-			if n, found := v.Network(svc.Ingress); found {
+			for _, id := range svc.Ingresses() {
+				n, _ := v.Network(id)
 				for _, v6 := range []bool{false, true} {
 					takes, _ := localBackends(v.AllEndpoints().On(v.Self), svc.ID, n, v6)
 					localReplicas = max(localReplicas, len(takes))

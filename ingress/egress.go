@@ -122,8 +122,10 @@ func link(address, network string, v6 bool) netip.Addr {
 // egress adds the ways out of the services that have an egress address, and binds their tasks to them.
 func (b *builder) egress() {
 	for _, s := range b.services {
-		if s.Spec.Egress != "" && b.nets[s.Ingress] != nil {
-			b.exits(b.nets[s.Ingress], b.address(s.Spec.Egress))
+		for _, id := range s.Ingresses() {
+			if s.Spec.Egress != "" && b.nets[id] != nil {
+				b.exits(b.nets[id], b.address(s.Spec.Egress))
+			}
 		}
 	}
 	for _, sb := range b.v.Sandboxes {

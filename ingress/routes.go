@@ -11,17 +11,19 @@ import (
 func (b *builder) routes() {
 	done := map[string]bool{}
 	for _, s := range b.services {
-		n := b.nets[s.Ingress]
-		if len(s.Spec.Routes) == 0 || n == nil || done[n.ID] {
-			continue
+		for _, id := range s.Ingresses() {
+			n := b.nets[id]
+			if len(s.Spec.Routes) == 0 || n == nil || done[n.ID] {
+				continue
+			}
+			done[n.ID] = true
+			table := b.table(n, false)
+			if table.Subnets == "" { // the proxy uses IPv4 where it can
+				table = b.table(n, true)
+			}
+			b.Add(table)
+			b.nodes(n, table.V6)
 		}
-		done[n.ID] = true
-		table := b.table(n, false)
-		if table.Subnets == "" { // the proxy uses IPv4 where it can
-			table = b.table(n, true)
-		}
-		b.Add(table)
-		b.nodes(n, table.V6)
 	}
 }
 

@@ -170,7 +170,7 @@ func (l *Lab) change(fn func() error) error {
 	}
 	for i := range l.NodeList {
 		if i < len(now.NodeList) {
-			l.NodeList[i].PID = now.NodeList[i].PID
+			l.NodeList[i].PID, l.NodeList[i].Addr = now.NodeList[i].PID, now.NodeList[i].Addr
 		}
 	}
 	l.Containerd = now.Containerd

@@ -210,6 +210,39 @@ func (l *Lab) setLink(n *Node, up bool) error {
 	})
 }
 
+// Readdress gives a node's link another address of the same family in place of its first one, as DHCP can.
+func (l *Lab) Readdress(node string, to netip.Addr) error {
+	n, err := l.find(node)
+	if err != nil {
+		return err
+	}
+	under := l.links()[0]
+	if !under.Contains(to) {
+		return fmt.Errorf("%s is not in the lab's underlay %s", to, under.Prefix)
+	}
+	old := n.Addr
+	if err := l.change(func() error {
+		n.Addr = to
+		return nil
+	}); err != nil {
+		return err
+	}
+	return nl.Do(n.Netns, func() error {
+		eth, err := netlink.LinkByName("eth0")
+		if err != nil {
+			return err
+		}
+		was := &netlink.Addr{IPNet: &net.IPNet{IP: old.AsSlice(), Mask: net.CIDRMask(under.Bits(), old.BitLen())}}
+		if err := netlink.AddrDel(eth, was); err != nil && !nl.Absent(err) {
+			return fmt.Errorf("%s: remove address %s: %w", node, old, err)
+		}
+		if eth.Attrs().Flags&net.FlagUp == 0 {
+			return nil
+		}
+		return l.address(n, eth)
+	})
+}
+
 // Partition stops all traffic between two groups of nodes, in both directions,
 // in addition to earlier partitions.
 func (l *Lab) Partition(a, b []string) error {

@@ -41,7 +41,7 @@ func (s *State) members(v *spec.View, m *Memo) {
 	if relay := v.RelayNetwork(); len(v.Addresses) > 0 && !relay.Encrypted {
 		vnis = append(vnis, relay.VNI)
 	}
-	if len(v.Networks) == 0 {
+	if len(v.Networks) == 0 && !hasOverlay(v) {
 		return
 	}
 	var peers []string
@@ -244,7 +244,9 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 					}
 				}
 			}
-			if !n.Internal && !hasDefault[x.Is6()] {
+			if !n.Internal && !hasDefault[x.Is6()] && handsOver(b, a, nets, x.Is6()) {
+				s.addFirst(wayBack(b.Netns, eth, number, x))
+			} else if !n.Internal && !hasDefault[x.Is6()] {
 				hasDefault[x.Is6()] = true
 				all := netip.IPv4Unspecified()
 				if x.Is6() {
@@ -341,15 +343,17 @@ func (s *State) path(v *spec.View, self spec.Peer) {
 	}
 }
 
-// hasOverlay tells whether any network of a View is on other nodes, too.
+// hasOverlay tells whether any network of a View is on other nodes, too. It stays true while a path is blocked, so that
+// a node without tasks finds out when it can have some again.
 func hasOverlay(v *spec.View) bool {
-	return slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge })
+	return slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge }) ||
+		slices.ContainsFunc(v.Peers, func(p spec.Peer) bool { return p.Dark })
 }
 
 // published tells whether a network's packets enter or leave by any node: by a published port, or an egress address.
 func published(v *spec.View, network string) bool {
 	return slices.ContainsFunc(v.AllServices().With(spec.Exposed), func(s *spec.Service) bool {
-		return s.Ingress == network &&
+		return s.EntersBy(network) &&
 			(s.Spec.Egress != "" || len(s.Spec.Routes) > 0 ||
 				slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress }))
 	})

@@ -1,12 +1,14 @@
 package overlay
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Verb of an operation.
@@ -77,7 +79,7 @@ func (s State) Resolve(have State) State {
 			switch {
 			case *m != 0:
 			case under != 0:
-				*m = under - over
+				*m = max(under-over, s.leastMTU(o.place()))
 			case had != 0:
 				*m = had
 			default:
@@ -104,6 +106,18 @@ func (s State) Resolve(have State) State {
 		}
 	}
 	return out
+}
+
+// leastMTU returns the MTU that the devices of a namespace need: Linux takes IPv6 off those with less than 1280.
+func (s State) leastMTU(netns string) int {
+	var n spec.Network
+	filter, _ := s.Get(Filter{Netns: netns}.Key()).(Filter)
+	for subnet := range strings.FieldsSeq(filter.Subnets) {
+		if p, err := netip.ParsePrefix(subnet); err == nil {
+			n.Subnets = append(n.Subnets, p)
+		}
+	}
+	return n.DeviceMTU(0)
 }
 
 // replaces tells whether have can't be mended to become want.

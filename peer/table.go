@@ -29,7 +29,7 @@ func declaredRules() map[string]Rule {
 	who := map[calls.Callers]Who{
 		calls.Socket: Local, calls.Managers: Users, calls.Nodes: Nodes, calls.Self: Nodes, calls.Joiners: Stranger | Manager,
 	}
-	rules := map[string]Rule{LeaderPath: {Who: Nodes, Body: 1}}
+	rules := map[string]Rule{LeaderPath: {Who: Nodes, Body: 1}, GreetingPath: {Who: Nodes, Body: 16 << 10}}
 	for path, c := range calls.All() {
 		rules[path] = Rule{Who: who[c.From], Own: c.From == calls.Self, Body: c.Body}
 	}
@@ -38,6 +38,9 @@ func declaredRules() map[string]Rule {
 
 // LeaderPath answers with the leader's control address as a node knows it.
 const LeaderPath = "/shoal.v1.Control/leader"
+
+// GreetingPath is where nodes tell each other the addresses of managers that have moved.
+const GreetingPath = "/greeting"
 
 // HealthPath begins what outer load balancers ask, who have no certificate: only
 // whether this node takes connections of a published port, which they could see

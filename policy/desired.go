@@ -20,7 +20,7 @@ const Reads = spec.ChangedSelf | spec.ChangedNetworks | spec.ChangedServices | s
 // Owners of lists that are no service's ID.
 const (
 	Alone = "alone" // tasks without a service
-	Gone  = "gone"  // tasks of removed services: they keep their connections, and get no new ones
+	Gone  = "gone"  // tasks of services that the View doesn't know: they get no new connections
 	Any   = "any"   // of List.From: services without AllowTo, on a network that denies by default
 )
 

@@ -29,7 +29,7 @@ func (m *Memo) Desired(v *spec.View) State { return m.Update(v, spec.ChangedAll,
 
 // Update returns Desired of a View that differs from the last one in some parts.
 func (m *Memo) Update(view *spec.View, changed spec.Change, _ map[string]bool) State {
-	v := indexed{view, view.AllServices(), [2]*spec.Roster{view.AllEndpoints(), spec.NewRoster(view.Away)}}
+	v := indexed{view, cmp.Or(view.Ruled, view.AllServices()), [2]*spec.Roster{view.AllEndpoints(), spec.NewRoster(view.Away)}}
 	out, kept := State{Complete: v.Complete, Networks: make([]Network, len(v.Networks))}, map[string]*builder{}
 	for i, n := range v.Networks {
 		deny := n.Policy == spec.PolicyDeny
@@ -54,7 +54,7 @@ type builder struct {
 	Network
 	ownLists, ownEntries bool // were copied in this update
 
-	ids    map[string][]string        // of the services on the network, by name; the last one counts
+	ids    map[string][]string        // of the services on the network, by name; a removed one may still have tasks
 	namers map[string]map[string]bool // IDs of the services whose rules have a name
 	uses   map[string]int             // how many rules need each service's set
 	owners map[netip.Addr]string
@@ -179,19 +179,26 @@ func (b *builder) list(id string, s *spec.Service) {
 // rules returns a service's rules as a list has them.
 func (b *builder) rules(id string, given []string) string {
 	rules := []string{spec.Allow{Service: id}.String()} // its own tasks
+	add := func(a spec.Allow) {
+		if s := a.String(); !slices.Contains(rules, s) {
+			rules = append(rules, s)
+		}
+	}
 	for _, a := range spec.ParseAllows(given) {
 		ids := b.ids[a.Service]
 		switch {
 		case a.None, a.Network != "" && a.Network != b.Name, a.Service != "" && len(ids) == 0:
 			continue
 		case a.Service != "":
-			a.Service, a.Plain = ids[len(ids)-1], false
+			a.Plain = false
+			for _, a.Service = range ids {
+				add(a)
+			}
+			continue
 		case a.Network != "":
 			a.Network = Any
 		}
-		if s := a.String(); !slices.Contains(rules, s) {
-			rules = append(rules, s)
-		}
+		add(a)
 	}
 	return strings.Join(rules, " ")
 }

@@ -11,7 +11,7 @@ import (
 // proxyRules returns the rules that let the proxy reach the ports of a service's routes. The proxy applies the
 // service's own rules to its clients.
 func (n *Network) proxyRules(s *spec.Service) (rules []string) {
-	if s.Ingress != n.ID {
+	if !s.EntersBy(n.ID) {
 		return nil
 	}
 	for _, port := range routing.Ports(s.Spec.Routes) {

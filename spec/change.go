@@ -54,6 +54,9 @@ func (v *View) Changes(was *View) Change {
 		c |= ChangedServices
 		break
 	}
+	if v.Ruled != was.Ruled {
+		c |= ChangedServices
+	}
 	for a, b := range v.AllEndpoints().Since(was.AllEndpoints()) {
 		if a == nil || b == nil || !a.equalButState(b) {
 			c |= ChangedEndpoints | ChangedStates | ChangedDrains // the rest of them is not compared
@@ -108,8 +111,11 @@ func (v *View) ChangedOn(was *View) map[string]bool {
 		}
 	}
 	for _, s := range all.With(Exposed) { // clients of a published port enter by any node
-		if s.Ingress != "" && len(nodes) > 0 {
-			networks[s.Ingress] = true
+		if len(nodes) == 0 {
+			break
+		}
+		for _, id := range s.Ingresses() {
+			networks[id] = true
 		}
 	}
 	if nodes[v.Self] || !slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !v.sameAddresses(was) {
@@ -143,6 +149,7 @@ func differing[T any](a, b []T, order func(a, b *T) int, same func(a, b *T) bool
 func (s *Sandbox) equal(o *Sandbox) bool {
 	return s.Foreign == o.Foreign && s.Task == o.Task && s.Service == o.Service && s.Name == o.Name && s.Netns == o.Netns && s.DNSPort == o.DNSPort &&
 		s.Egress == o.Egress && s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
+		s.Stopping == o.Stopping && s.Yielded == o.Yielded &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
 			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases) && slices.Equal(a.Links, b.Links)

@@ -560,8 +560,11 @@ type Service struct {
 	// Ingress is the network (ID) whose VIP published ports lead to: the first
 	// that has a way out, as the tasks' default route is on it.
 	Ingress string `json:"ingress,omitempty"`
-	Version uint64 `json:"version"`
-	Created int64  `json:"created"` // Unix milliseconds
+	// MoreIngress are further networks that the ports can lead to. Clients of an IP version that Ingress lacks get
+	// the first that has it.
+	MoreIngress []string `json:"more_ingress,omitempty" level:"15"`
+	Version     uint64   `json:"version"`
+	Created     int64    `json:"created"` // Unix milliseconds
 	// Previous is the spec before the last change; nodes are not told of it, nor of
 	// Update.
 	Previous *ServiceSpec  `json:"previous_spec,omitempty" level:"2"`
@@ -572,9 +575,22 @@ type Service struct {
 	Updated int64 `json:"updated,omitempty" level:"10"`
 }
 
+// Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.
+func (s *Service) Ingresses() []string {
+	if s.Ingress == "" {
+		return nil
+	}
+	return append([]string{s.Ingress}, s.MoreIngress...)
+}
+
+// EntersBy reports whether a network is one of the Ingresses.
+func (s *Service) EntersBy(network string) bool {
+	return s.Ingress == network || slices.Contains(s.MoreIngress, network)
+}
+
 // Clone returns a deep copy.
 func (s Service) Clone() Service {
-	s.Spec = s.Spec.Clone()
+	s.Spec, s.MoreIngress = s.Spec.Clone(), slices.Clone(s.MoreIngress)
 	if s.Previous != nil {
 		p := s.Previous.Clone()
 		s.Previous = &p

@@ -323,6 +323,8 @@ type Node struct {
 	EncryptionKeys []EncryptionKey `json:"encryption_keys,omitempty" level:"6"`
 	// VolumePlugins are the sorted names of those that answer on the node.
 	VolumePlugins []string `json:"volume_plugins,omitempty" level:"10"`
+	// CutOff is nil unless other nodes can't reach its tasks.
+	CutOff *CutOff `json:"cut_off,omitempty" level:"15"`
 }
 
 // Bounds of what a node says of its labels.
@@ -361,7 +363,7 @@ func ValidateLabelKey(k string) error {
 // SameOfItself tells whether two records of a node have the same of what the node says
 // of itself: where it is, what it is and what it has.
 func (n Node) SameOfItself(o Node) bool {
-	return n.Addr == o.Addr && n.ControlPort == o.ControlPort && n.GossipPort == o.GossipPort && n.DataPath == o.DataPath &&
+	return n.Addr == o.Addr && n.ListenAddr == o.ListenAddr && n.DataPathAddr == o.DataPathAddr && n.ControlPort == o.ControlPort && n.GossipPort == o.GossipPort && n.DataPath == o.DataPath &&
 		n.Platform == o.Platform && n.Containers == o.Containers && n.ContainersWhy == o.ContainersWhy &&
 		n.Level == o.Level && n.Build == o.Build && n.NanoCPUs == o.NanoCPUs && n.Memory == o.Memory &&
 		maps.Equal(n.EngineLabels, o.EngineLabels) && slices.Equal(n.VolumePlugins, o.VolumePlugins) &&
@@ -373,5 +375,6 @@ func (n Node) Clone() Node {
 	n.Labels, n.EngineLabels = maps.Clone(n.Labels), maps.Clone(n.EngineLabels)
 	n.PublicKey, n.VolumePlugins = slices.Clone(n.PublicKey), slices.Clone(n.VolumePlugins)
 	n.EncryptionKeys = slices.Clone(n.EncryptionKeys) // their bytes are never changed
+	n.CutOff = n.CutOff.Clone()
 	return n
 }

@@ -131,6 +131,10 @@ type Sandbox struct {
 	DNSPort     uint16       // 127.0.0.11:53 in the task is redirected to 127.0.0.11:DNSPort; 0: not
 	Handover    Handover
 	NoLoopback6 bool // the task's sysctls switch IPv6 off on lo
+	// Stopping is set while a task that took connections is being stopped.
+	Stopping bool
+	// Yielded tells which attachments take no new connections: those whose Leaving is not 0, and at most this.
+	Yielded uint64
 }
 
 // Underlay is how this node reaches the others.
@@ -181,9 +185,12 @@ type View struct {
 	Former map[string][]string
 	// Networks are those this node takes part in, by ID: because a task here is
 	// on them, or because a published port leads there (Service.Ingress).
-	Networks  []Network
-	Services  []Service  // those on Networks, by ID; read them by [View.AllServices]
-	Catalog   *Catalog   // has them if Services is empty, as in an agent's Views
+	Networks []Network
+	Services []Service // those on Networks, by ID; read them by [View.AllServices]
+	Catalog  *Catalog  // has them if Services is empty, as in an agent's Views
+	// Ruled is nil, or has the services for their rules: also the removed ones, and on the networks that they have
+	// left, while tasks of theirs are there.
+	Ruled     *Catalog
 	Addresses []Address  // all floating addresses, by ID
 	Endpoints []Endpoint // those on Networks, of peers that aren't dead, by Key; read them by [View.AllEndpoints]
 	Roster    *Roster    // has them if Endpoints is empty, as in an agent's Views
@@ -257,6 +264,15 @@ func VXLANOverhead(a netip.Addr) int {
 // minMTU6 is what IPv6 needs of a link (RFC 8200 section 5). Linux has no IPv6 on one with less.
 const minMTU6 = 1280
 
+// DeviceMTU returns the MTU of a network's devices, if the underlay carries packets of the network up to a size.
+// With IPv6 it is at least 1280, and the nodes fragment what is too long for the underlay.
+func (n Network) DeviceMTU(carried int) int {
+	if n.Has6() {
+		return max(carried, minMTU6)
+	}
+	return carried
+}
+
 // PathMTU is what the way to a node carries of a network's packets, in bytes, where
 // that is less than what this node's devices of the network do; else 0. Nothing on
 // the way tells of what is too long for the other's underlay: so whoever sends it has
@@ -277,9 +293,12 @@ func (v *View) PathMTU(n Network, p Peer, v6 bool) int {
 		if under == 0 {
 			return 0
 		}
-		own = under - over
+		own = n.DeviceMTU(under - over)
 	}
 	mtu := max(p.MTU-over, MinMTU)
+	if self, _ := v.Peer(v.Self); n.MTU == 0 && own == minMTU6 && self.MTU > 0 {
+		mtu = max(min(mtu, self.MTU-over), MinMTU) // the devices are larger for IPv6 only
+	}
 	if v6 {
 		mtu = max(mtu, minMTU6)
 	}

@@ -111,6 +111,8 @@ type end struct {
 	svc   *shoalv1.Service
 	node  *shoalv1.NodeInfo
 	addr  netip.Addr
+	// resolved has the addresses that the source's name server gives; nil: it wasn't asked.
+	resolved *[]string
 }
 
 // Destination splits DESTINATION[:PORT[/PROTOCOL]]. Without a port it is 0, and without a protocol "tcp".
@@ -325,6 +327,20 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 			return res.no(hint, "lost: %s", text), nil
 		}
 	}
+	// Users name nodes and floating addresses, which have no names in DNS. Of other names, the lists tell why they
+	// don't resolve.
+	switch answer := c.resolveUnless(ctx, dst.node != nil, src, name); {
+	case len(answer.GetAddrs()) > 0:
+		found := c.named(name, answer.GetAddrs())
+		if dst.svc != nil && found.task.GetService() == dst.svc.GetId() { // it has one replica, and no virtual IP
+			found.label, found.svc, found.task = dst.label, dst.svc, nil
+		}
+		dst, ok = found, true
+	case !ok && c.aliased(name) != "":
+		dst, ok = c.find(c.aliased(name))
+	case !ok && answer.GetReason() != "":
+		return res.no("check the name, and the resolvers with 'shoal doctor' on "+answer.GetNode(), "%s doesn't resolve: no service, task or node has this name, and %s", name, answer.GetReason()), nil
+	}
 	if !ok {
 		return res.no("check the name with 'shoal svc ls' and 'shoal ps'; for a host outside of the cluster give its IP address", "%s doesn't resolve: no service, task or node has this name", name), nil
 	}
@@ -424,6 +440,9 @@ type because struct{ text, hint string }
 // with two IP versions, nth is 0 for the first and 1 for the second.
 func (c Cluster) targets(src, dst end, nth int) ([]string, *because) {
 	one := func(addrs []string) string { return addrs[min(nth, len(addrs)-1)] }
+	if dst.resolved != nil {
+		return ofVersion(*dst.resolved, nth), nil
+	}
 	if dst.addr.IsValid() {
 		return []string{dst.addr.String()}, nil
 	}

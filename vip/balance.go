@@ -150,7 +150,7 @@ func (c *chooser) clients(s *spec.Service) map[string]int {
 		out[node] = n - c.of[s.ID][node]
 	}
 	published := slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Mode == spec.PortIngress })
-	if s.Ingress == c.network && (published || len(s.Spec.Routes) > 0) {
+	if s.EntersBy(c.network) && (published || len(s.Spec.Routes) > 0) {
 		for _, p := range c.v.Peers {
 			if p.Liveness == spec.PeerAlive || p.ID == c.v.Self {
 				out[p.ID]++

@@ -284,7 +284,7 @@ func desiredNetwork(v indexed, n spec.Network, only *part) Network {
 
 	choose := &chooser{v: v.View, endpoints: v.endpoints, network: n.ID}
 	for _, s := range only.of(services) {
-		if len(s.Spec.Routes) > 0 && s.Ingress == n.ID {
+		if len(s.Spec.Routes) > 0 && s.EntersBy(n.ID) {
 			if out.Routed == nil {
 				out.Routed = map[string][]Backend{}
 			}

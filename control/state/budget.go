@@ -38,7 +38,7 @@ func (p *planner) serves(t *task) bool {
 		return false
 	}
 	n := p.s.nodes[t.Node]
-	return n != nil && n.Status != spec.NodeDown
+	return n != nil && n.Status != spec.NodeDown && p.isolationAt(t) != isolated
 }
 
 // budget returns how many replicas of a service may be down, and the flag that sets it. 0 is no limit.
@@ -60,7 +60,7 @@ func (p *planner) outages(v *service, gone func(slot int) bool) (out []outage) {
 		tasks := v.slot(slot)
 		rest = rest[len(tasks):]
 		if !slices.ContainsFunc(tasks, wanted) || gone != nil && gone(slot) ||
-			v.Spec.Global() && !assignable(p.s.nodes[p.s.numbers[slot]]) {
+			v.Spec.Global() && p.setAside(p.s.nodes[p.s.numbers[slot]], v) {
 			continue
 		}
 		slots++
@@ -73,6 +73,11 @@ func (p *planner) outages(v *service, gone func(slot int) bool) (out []outage) {
 		out = append(out, outage{what: "is being added"})
 	}
 	return out
+}
+
+// setAside reports whether the replica of a global service on a node, which may be nil, counts for no budget.
+func (p *planner) setAside(n *node, v *service) bool {
+	return !assignable(n) || p.isolationOf(n, v.Spec.Networks) == isolated
 }
 
 func wanted(t *task) bool { return t.Desired == spec.DesiredRunning }
@@ -114,6 +119,8 @@ func (p *planner) outageOf(v *service, tasks []*task) outage {
 		return outage{what: "keeps failing", stalled: true}
 	case last.Status.Paused:
 		return outage{what: "is paused", stalled: true}
+	case running(last) && p.isolationAt(last) == isolated:
+		return outage{what: "is unreachable", stalled: true}
 	case running(last):
 		return outage{what: "is unhealthy"}
 	}
@@ -164,6 +171,11 @@ func (p *planner) down(sv *servicePlan) []outage {
 // turnFor returns why a slot's old task may not be stopped before it has a running successor.
 func (p *planner) turnFor(sv *servicePlan, sp *slotPlan) Wait {
 	t := sp.stale
+	if p.serves(t) && !p.stays(sv, t) && !p.s.volumes.evicted(t) {
+		if w := p.pathWait(sv, t); w.Text != "" {
+			return w
+		}
+	}
 	if limit, _ := p.budget(sv.v); limit == 0 || !p.serves(t) {
 		return Wait{}
 	}

@@ -45,6 +45,7 @@ type Command struct {
 	UpsertNode    *UpsertNode    `json:"upsert_node,omitempty"`
 	UpdateNode    *UpdateNode    `json:"update_node,omitempty"`
 	SetNodeStatus *SetNodeStatus `json:"set_node_status,omitempty"`
+	SetCutOff     *SetCutOff     `json:"set_cut_off,omitempty" level:"15"`
 	RemoveNode    *RemoveNode    `json:"remove_node,omitempty"`
 	ReportTasks   *ReportTasks   `json:"report_tasks,omitempty"`
 	Schedule      *Schedule      `json:"schedule,omitempty"`

@@ -93,6 +93,9 @@ func (s *State) unwire(t *task) {
 	for _, a := range t.Attachments {
 		if a.Leaving != 0 && a.Leaving <= t.Status.Wired {
 			s.release(a.Network, a.Addrs, t.holder())
+			if w := s.networks[a.Network]; w != nil && s.rules >= LevelPaths {
+				w.rest(a.Addrs, t.seq)
+			}
 			continue
 		}
 		left = append(left, a)

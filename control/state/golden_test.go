@@ -235,6 +235,10 @@ func everyKind(c *cluster) {
 		c.must(Command{ChangeUser: &ChangeUser{Create: ann}, Audit: &record})
 		c.must(Command{RecordAudit: &RecordAudit{Entries: []AuditRecord{record}}})
 	}
+	if c.level >= 14 {
+		c.must(Command{EndLeases: &EndLeases{Tasks: []string{"nosuch"}}, Request: &Request{ID: "once"}})
+		c.must(Command{ForgetRequests: &ForgetRequests{Through: uint64(len(c.log))}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

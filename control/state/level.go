@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 14
+const Level = 15
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -41,6 +41,8 @@ var Levels = []string{
 	13: "the causes of tasks' messages as codes",
 	14: "replicas that wait for data that their node has lost; one budget for updates, drains and moves; " +
 		"single writers; commands that take effect once",
+	15: "no replicas on nodes that are cut off; all addresses of a node may change; addresses rest while a node is away; " +
+		"published ports have a network for each IP version",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

@@ -194,7 +194,8 @@ func (s *State) homes(v *service) (out []*node) {
 // scaleDown removes k slots, such that the rest can be spread evenly. Slots whose
 // task has no place yet, or must give its place to another anyway, can still go
 // anywhere: they are removed first while enough of them are left to fill the
-// other nodes up. Else it is the turn of the node with most. The slot with the service's first data stays.
+// other nodes up. Else it is the turn of the node with most. Unreachable replicas go before all others, and the slot
+// with the service's first data stays.
 func (p *planner) scaleDown(sv *servicePlan, k int) {
 	p.prepare(nil)
 	p.group(sv)
@@ -207,6 +208,9 @@ func (p *planner) scaleDown(sv *servicePlan, k int) {
 			if sp.best != nil && sp.best.Node != "" {
 				counts[p.idx[sp.best.Node]]++
 			}
+		case k > 0 && sp.best != nil && sp.stale == nil && p.isolationAt(sp.best) == isolated && !p.full():
+			p.remove(sv, sp)
+			k--
 		case sp.best != nil && sp.best.Node != "":
 			at := p.idx[sp.best.Node]
 			byNode[at] = append(byNode[at], i)

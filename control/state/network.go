@@ -398,7 +398,7 @@ func (n *network) allocate(asked []netip.Addr, holder string, u *undo) ([]netip.
 			continue
 		}
 		have[is4] = true
-		a, err := n.next(is4, holder, u)
+		a, err := n.nextRested(is4, holder, u)
 		if err != nil {
 			return nil, err
 		}
@@ -413,6 +413,7 @@ func (n *network) take(i int, a netip.Addr, holder string, u *undo) error {
 		return failf(ErrInUse, "network %s: %w", n.Name, err)
 	}
 	u.add(func() { sp.Release(a, holder) })
+	n.wake(a, u)
 	return nil
 }
 

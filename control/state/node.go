@@ -51,6 +51,9 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 		next.NanoCPUs, next.Memory, next.EngineLabels = in.NanoCPUs, in.Memory, in.EngineLabels
 		next.Encrypts, next.EncryptsWhy, next.EncryptionKeys = in.Encrypts, in.EncryptsWhy, in.EncryptionKeys
 		next.VolumePlugins = in.VolumePlugins
+		if s.rules >= LevelPaths {
+			next.ListenAddr, next.DataPathAddr = in.ListenAddr, in.DataPathAddr
+		}
 		s.renameNode(n, next.Name)
 		s.setNode(n, next)
 		s.returned(n)
@@ -76,7 +79,7 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 	if !ok {
 		return Result{Err: failf(ErrExhausted, "the cluster has %d nodes, which is the maximum: remove one", len(s.nodes))}
 	}
-	in.Number, in.Status, in.Message, in.Version = number, spec.NodeReady, "", s.index
+	in.Number, in.Status, in.Message, in.Version, in.CutOff = number, spec.NodeReady, "", s.index, nil
 	s.lastNumber = number
 	s.event("node", "join", in.ID, in.Name, "role", in.Role)
 	n = &node{Node: in, tasks: map[string]*task{}}
@@ -141,7 +144,8 @@ func (s *State) renameNode(n *node, name string) {
 func (s *State) setNode(n *node, next spec.Node) {
 	was := n.Node
 	same := was.Name == next.Name && was.Role == next.Role && was.Availability == next.Availability && was.Status == next.Status &&
-		was.Message == next.Message && was.SameOfItself(next) && maps.Equal(was.Labels, next.Labels)
+		was.Message == next.Message && was.SameOfItself(next) && maps.Equal(was.Labels, next.Labels) &&
+		was.CutOff.Same(next.CutOff)
 	if same {
 		return
 	}
@@ -153,6 +157,15 @@ func (s *State) setNode(n *node, next spec.Node) {
 		s.event("node", "update", n.ID, next.Name, "availability", next.Availability, "role", next.Role)
 	}
 	n.Node = next
+	if down := next.Status == spec.NodeDown; s.rules >= LevelPaths && down != (was.Status == spec.NodeDown) {
+		for id := range n.networks {
+			if down {
+				s.networks[id].hostLeft(s.seq)
+			} else {
+				s.networks[id].hostReturned(n)
+			}
+		}
+	}
 	if s.relist(n); was.Role != next.Role {
 		s.changed = s.index
 	}
@@ -323,6 +336,9 @@ func (s *State) removeNode(c *RemoveNode) Result {
 		} else if t.Service == "" {
 			s.forget(t)
 		}
+	}
+	for id := range n.networks {
+		s.networks[id].hostReturned(n) // nobody takes its packets any more
 	}
 	if t := s.trust.clone(); t != nil && len(t.Gossip) > 0 {
 		// What it has seen is no secret any more: the leader changes the keys.

@@ -125,6 +125,7 @@ const (
 	isUnheard
 	isDrained
 	isPaused
+	isCutOff
 	hasPortTaken
 	hasMaximum
 	lacksCPU
@@ -145,6 +146,8 @@ func (p *planner) obstaclesOf(sv *servicePlan, i int) []obstacle {
 		return []obstacle{isDrained}
 	case n.Availability != spec.AvailabilityActive:
 		return []obstacle{isPaused}
+	case p.barred(sv, i):
+		return []obstacle{isCutOff}
 	case p.portTaken(sv, i) != "":
 		return []obstacle{hasPortTaken}
 	case p.enough(sv, i):
@@ -220,6 +223,12 @@ func (p *planner) describe(sv *servicePlan, o obstacle, at []int) (cause, choice
 		return is + "drained", activate
 	case isPaused:
 		return is + "paused", activate
+	case isCutOff:
+		first := p.nodes[at[0]]
+		if len(at) == 1 {
+			return who + " " + cutOffText(first), "run 'shoal doctor' on " + who
+		}
+		return is + "cut off from other nodes", "run 'shoal doctor' on " + first.Name
 	case hasPortTaken:
 		return has + "the published port taken", "publish another port, or add a node"
 	}

@@ -201,7 +201,7 @@ func crowd(g, counts []int) []int {
 	return sizes
 }
 
-// pick chooses a node for one more task: fewest tasks of the service (nil: none) in
+// pick chooses a node for one more task: the least cut off, fewest tasks of the service (nil: none) in
 // its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
 // returns -1 and why.
 func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
@@ -223,7 +223,7 @@ func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 			if sv.fails[i] >= failMost {
 				failing = 1
 			}
-			key = append(in.of(append(key, failing), i), sv.counts[i])
+			key = append(in.of(append(key, int(p.isolationOf(p.nodes[i], sv.nets)), failing), i), sv.counts[i])
 		}
 		key = append(key, p.load(networks, i))
 		if best < 0 || slices.Compare(key, bestKey) < 0 {
@@ -248,7 +248,7 @@ func (p *planner) takes(sv *servicePlan, i int) bool {
 	if sv != nil && sv.only != nil {
 		open = sv.only(i)
 	}
-	return open && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) &&
+	return open && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) && !p.barred(sv, i) &&
 		p.portTaken(sv, i) == "" && !p.enough(sv, i) && !p.short(sv, i)
 }
 
@@ -332,7 +332,7 @@ func (p *planner) portTaken(sv *servicePlan, i int) string {
 // standalone is what pick needs to know of a task on its own.
 func (p *planner) standalone(nets []spec.NetworkAttachment, ports []spec.Port, t spec.TaskSpec) *servicePlan {
 	level, _ := NeedOf(t)
-	sv := &servicePlan{rules: p.s.taskRules(nil, nets, t.Image, max(level, p.s.blobLevel(t))), ports: ports, home: anywhere}
+	sv := &servicePlan{rules: p.s.taskRules(nil, nets, t.Image, max(level, p.s.blobLevel(t))), nets: nets, ports: ports, home: anywhere}
 	p.match(sv)
 	return sv
 }

@@ -98,23 +98,26 @@ func (p *planner) loseTasks() {
 
 // servicePlan is what is known of the service at hand.
 type servicePlan struct {
-	v       *service // nil: of a standalone task
-	rules   []rule
-	ports   []spec.Port // that a task publishes on its node
-	fits    []bool      // by node: meets the rules; nil: there are none
-	stay    []bool      // by node: meets those that don't lapse; nil: there are no rules
-	counts  []int       // by node: tasks that will stay; made when first needed
-	fails   []int       // by node: recent failures
-	unmet   string      // a rule that no node meets
-	noMatch spec.Cause  // what is said if there is such a rule; made when first needed
-	ready   bool        // counts and fails are made
-	started int         // slots on their way to the current template
-	up      updater
-	down    []outage // see [planner.down]
-	counted bool     // down is made
-	held    bool     // a pending task says what the budget waits for
-	missing bool     // there are to be more slots
-	without *task    // pick looks as if this one were gone
+	v             *service // nil: of a standalone task
+	rules         []rule
+	nets          []spec.NetworkAttachment
+	ports         []spec.Port // that a task publishes on its node
+	fits          []bool      // by node: meets the rules; nil: there are none
+	stay          []bool      // by node: meets those that don't lapse; nil: there are no rules
+	counts        []int       // by node: tasks that will stay; made when first needed
+	fails         []int       // by node: recent failures
+	unmet         string      // a rule that no node meets
+	noMatch       spec.Cause  // what is said if there is such a rule; made when first needed
+	ready         bool        // counts and fails are made
+	started       int         // slots on their way to the current template
+	up            updater
+	down          []outage // see [planner.down]
+	counted       bool     // down is made
+	held          bool     // a pending task says what the budget waits for
+	missing       bool     // there are to be more slots
+	without       *task    // pick looks as if this one were gone
+	replaces      *task    // runs in the slot that pick looks for a node for; see [planner.worse]
+	onlyReachable bool     // no node takes a task that is cut off
 	// only replaces the check whether a node takes new tasks; nil: the ready and active nodes do.
 	only   func(node int) bool
 	mode   mode
@@ -155,6 +158,9 @@ func (p *planner) service(v *service) {
 		p.job(sv)
 		return
 	}
+	if p.recall(sv) {
+		return
+	}
 	sv.missing = sv.mode.missing(p, sv)
 	if p.update(sv) {
 		sv.mode.grow(p, sv)
@@ -163,7 +169,7 @@ func (p *planner) service(v *service) {
 
 // known is what a service's rules make of the nodes.
 func (p *planner) known(v *service) *servicePlan {
-	sv := &servicePlan{v: v, mode: modeOf(v.Spec), home: anywhere}
+	sv := &servicePlan{v: v, nets: v.Spec.Networks, mode: modeOf(v.Spec), home: anywhere}
 	sv.rules, sv.ports = p.s.rulesOf(v), HostPorts(v.Service)
 	p.match(sv)
 	return sv

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/cause"
@@ -262,10 +263,31 @@ func (s *State) setPorts(v *service, ports []spec.Port, ingress string) {
 	if len(v.Ports) > 0 || len(ports) > 0 || ingress != v.Ingress {
 		s.changed = s.index
 	}
-	s.countPublished(v.Ingress, -1)
-	s.countPublished(ingress, 1)
+	for _, id := range v.Ingresses() {
+		s.countPublished(id, -1)
+	}
 	s.indexPorts(v.Spec.Name, v.Ports, ports)
-	v.Ports, v.Ingress = ports, ingress
+	v.Ports, v.Ingress, v.MoreIngress = ports, ingress, nil
+	if s.rules >= LevelPaths && slices.ContainsFunc(ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) {
+		v.MoreIngress = otherVersion(s.networks, v.Spec, s.networks[ingress])
+	}
+	for _, id := range v.Ingresses() {
+		s.countPublished(id, 1)
+	}
+}
+
+// otherVersion returns the network for the clients of an IP version that a service's first network lacks, if there is
+// one. The tasks' default route of that version is on it.
+func otherVersion(networks map[string]*network, sp spec.ServiceSpec, first *network) []string {
+	lacked := func(p netip.Prefix) bool {
+		return !slices.ContainsFunc(first.Subnets, func(q netip.Prefix) bool { return p.Addr().Is4() == q.Addr().Is4() })
+	}
+	for _, a := range sp.Networks {
+		if n := networks[a.Network]; !n.Internal && n.Driver == spec.DriverOverlay && slices.ContainsFunc(n.Subnets, lacked) {
+			return []string{n.ID}
+		}
+	}
+	return nil
 }
 
 // checkPorts is for a restored service.

@@ -221,6 +221,7 @@ func TestRandomCommands(t *testing.T) {
 				c.apply(Command{UpdateNode: &UpdateNode{Ref: node(t).id, Role: &role}})
 			},
 			"canary": c.randomCanary,
+			"cutOff": c.randomCutOff,
 			"save":   c.save,
 			"anew":   c.anew,
 			"clocks": c.clocks,
@@ -235,6 +236,7 @@ func TestRandomCommands(t *testing.T) {
 		for _, n := range c.sorted() {
 			n.fate = nil
 			c.back(n)
+			c.apply(Command{SetCutOff: &SetCutOff{Nodes: []NodeCutOff{{ID: n.id}}}})
 			c.avail(n, spec.AvailabilityActive)
 		}
 		for _, n := range c.s.Nodes() {

@@ -20,6 +20,7 @@ func (s *State) rebalance(v *service) error {
 	}
 	p := newPlanner(s, 0)
 	sv := p.known(v)
+	sv.onlyReachable = true
 	p.prepare(sv)
 	at := make([][]*task, len(p.nodes)) // what may move, by node, the last slots last
 	for _, t := range v.tasks {

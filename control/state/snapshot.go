@@ -54,6 +54,7 @@ type snapshot struct {
 type networkSnapshot struct {
 	Network spec.Network `json:"network"`
 	Cursors []netip.Addr `json:"cursors"` // of its subnets
+	Resting resting      `json:"resting,omitzero" level:"15"`
 }
 
 type serviceSnapshot struct {
@@ -90,7 +91,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	out.Proxy, out.Certificates = s.proxy, s.certificates.snapshot()
 	for _, id := range slices.Sorted(maps.Keys(s.networks)) {
 		n := s.networks[id]
-		ns := networkSnapshot{Network: n.Network}
+		ns := networkSnapshot{Network: n.Network, Resting: n.resting}
 		for _, sp := range n.spaces {
 			ns.Cursors = append(ns.Cursors, sp.Cursor())
 		}
@@ -213,6 +214,7 @@ func restore(b []byte) (*State, error) {
 		for i, c := range ns.Cursors {
 			w.spaces[i].SetCursor(c)
 		}
+		w.resting = ns.Resting
 		s.addNetwork(w)
 	}
 	if s.cluster != nil && s.networks[s.defaultNet] == nil {
@@ -257,11 +259,11 @@ func restore(b []byte) (*State, error) {
 			if err := checkPorts(v.Service); err != nil {
 				return nil, err
 			}
-			if v.Ingress != "" {
-				if s.networks[v.Ingress] == nil {
-					return nil, fmt.Errorf("service %s: its ports lead to network %s, which does not exist", v.Spec.Name, v.Ingress)
+			for _, id := range v.Ingresses() {
+				if s.networks[id] == nil {
+					return nil, fmt.Errorf("service %s: its ports lead to network %s, which does not exist", v.Spec.Name, id)
 				}
-				s.countPublished(v.Ingress, 1)
+				s.countPublished(id, 1)
 			}
 			if err := s.routing.conflict(v.Spec.Routes); err != nil {
 				return nil, err

@@ -78,7 +78,8 @@ type State struct {
 
 type network struct {
 	spec.Network
-	spaces []*ipam.Space // one per subnet
+	spaces  []*ipam.Space // one per subnet
+	resting resting
 
 	hosts     map[string]*node    // that have a task with an address on it
 	rehosted  uint64              // index of the last change of hosts
@@ -553,6 +554,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.bindNode(s.updateNode(c.UpdateNode))
 	case c.SetNodeStatus != nil:
 		return s.setNodeStatus(c.SetNodeStatus)
+	case c.SetCutOff != nil:
+		return c.SetCutOff.apply(s)
 	case c.RemoveNode != nil:
 		return s.removeNode(c.RemoveNode)
 	case c.ReportTasks != nil:

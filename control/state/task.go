@@ -377,6 +377,9 @@ func (s *State) free(t *task) {
 	if t.holds() {
 		for _, a := range t.Attachments {
 			s.release(a.Network, a.Addrs, t.holder())
+			if w := s.networks[a.Network]; w != nil && s.rules >= LevelPaths {
+				w.rest(a.Addrs, t.seq)
+			}
 		}
 	}
 	t.Status.Released, t.Status.PID = true, 0
@@ -435,16 +438,20 @@ func (s *State) lose(t *task, now int64) {
 }
 
 // Gave tells whether the managers gave an endpoint to the node that says it has it: the
-// task, on that network, with its addresses and names.
+// task, on that network, with its addresses and names. A task may use fewer of them, as one without IPv6 does.
 func (s *State) Gave(e spec.Endpoint) bool {
 	t := s.tasks[e.Task]
 	if t == nil || !t.holds() || t.Node != e.Node || t.Name != e.TaskName {
 		return false
 	}
 	return slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {
-		return a.Network == e.Network && cmp.Or(t.Service, a.Service) == e.Service && slices.Equal(a.Addrs, e.Addrs) &&
-			!slices.ContainsFunc(e.Aliases, func(x string) bool { return !slices.Contains(a.Aliases, x) })
+		return a.Network == e.Network && cmp.Or(t.Service, a.Service) == e.Service && (len(e.Addrs) > 0) == (len(a.Addrs) > 0) &&
+			subset(e.Addrs, a.Addrs) && subset(e.Aliases, a.Aliases)
 	})
+}
+
+func subset[T comparable](some, all []T) bool {
+	return !slices.ContainsFunc(some, func(x T) bool { return !slices.Contains(all, x) })
 }
 
 // Knows reports whether a task runs, and has exactly this status already.

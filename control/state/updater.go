@@ -149,7 +149,7 @@ func (p *planner) judge(sv *servicePlan) {
 	var firstSlot *slotPlan
 	unplaced := false
 	failed, waiting, slots, open := 0, 0, 0, 0
-	abandoned := false // a replica of this version is no longer restarted
+	abandoned := false // a replica of this version is no longer restarted, or is unreachable
 	last, replaced := u.st.StartedAt, false
 	for i := range p.slots {
 		sp := &p.slots[i]
@@ -173,6 +173,7 @@ func (p *planner) judge(sv *servicePlan) {
 			}
 			last, replaced = max(last, sp.best.started), true // when the newest came up
 		}
+		abandoned = abandoned || running(sp.best) && p.isolationAt(sp.best) == isolated
 		if t == nil && p.givenUp(sv, sp) {
 			abandoned = true
 		} else if t == nil && (!running(sp.best) || sp.stale != nil) {

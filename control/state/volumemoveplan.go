@@ -242,6 +242,11 @@ func (p *planner) targetObstacle(m *spec.VolumeMove, plans []*servicePlan, to *n
 			return fmt.Sprintf("%s has another volume %s ('shoal volume rm --node %[1]s %[2]s' deletes it)", to.Name, name)
 		}
 	}
+	for _, sv := range plans {
+		if p.isolationOf(to, sv.nets) > p.isolationOf(p.s.nodes[m.From], sv.nets) {
+			return to.Name + " " + cutOffText(to)
+		}
+	}
 	return p.unfit(plans, to)
 }
 

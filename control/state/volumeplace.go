@@ -142,6 +142,8 @@ func (vs *volumes) accepts(v *service, slot int, n *node) bool {
 // pickFor is pick for the next task of a slot.
 func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	v := sv.v
+	sv.replaces = runningIn(v, slot)
+	defer func() { sv.replaces = nil }()
 	if sv.home = sv.mode.home(p, slot); len(v.Spec.Task.Mounts) == 0 {
 		return p.pick(sv)
 	}

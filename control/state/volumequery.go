@@ -72,14 +72,18 @@ func (q Data) Queued(ref string) (out []Queued) {
 	if err != nil {
 		return nil
 	}
-	left := map[string]int{}
+	left, barred := map[string]int{}, map[string]Wait{}
 	for _, t := range n.tasks {
 		v := p.s.services[t.Service]
 		if v == nil || v.Spec.Global() || v.InCanary(t.ID) || !p.serves(t) || p.s.volumes.anchored(v, t.Slot, n) {
 			continue
 		}
 		placed := func(o *task) bool { return o.seq > t.seq && o.Live() && o.Node != "" && !v.InCanary(o.ID) }
-		if limit, _ := p.budget(v); limit > 0 && limit < v.Spec.Replicas && !slices.ContainsFunc(v.slot(t.Slot), placed) {
+		if w := p.pathWait(p.known(v.oldVersion()), t); w.Text != "" {
+			barred[v.ID] = w
+		}
+		limit, _ := p.budget(v)
+		if barred[v.ID].Stalled || limit > 0 && limit < v.Spec.Replicas && !slices.ContainsFunc(v.slot(t.Slot), placed) {
 			left[v.ID]++
 		}
 	}
@@ -88,8 +92,8 @@ func (q Data) Queued(ref string) (out []Queued) {
 		if p.placeless(p.known(v), n) {
 			continue
 		}
-		queued := Queued{Service: v.Spec.Name, Replicas: replicas}
-		if slices.ContainsFunc(v.tasks, awaitsTurn) {
+		queued := Queued{Service: v.Spec.Name, Replicas: replicas, Wait: barred[id]}
+		if !queued.Wait.Stalled && slices.ContainsFunc(v.tasks, awaitsTurn) {
 			queued.Wait = p.waitFor(v, p.outages(v, nil), 1)
 		}
 		out = append(out, queued)

@@ -27,6 +27,13 @@ const (
 	LeaseOver      = "lease-over"       // Detail: a single writer was ended, or not started, without a lease
 )
 
+// Codes of nodes that are cut off. [Text] makes what follows the node's name.
+const (
+	NoPath      = "no-path"      // Detail: the other nodes
+	NoNetwork   = "no-network"   // Network, Detail: it can't be set up
+	AddressLost = "address-lost" // Address, and in a finding Node
+)
+
 // Codes of doctor's findings.
 const (
 	NoQuorum        = "no-quorum"        // Nodes that are down
@@ -39,6 +46,8 @@ const (
 	TunnelsSilent   = "tunnels-silent"   // Nodes that don't answer by WireGuard
 	ShortPaths      = "short-paths"      // Node, Nodes, Size, MTU
 	PortBlocked     = "port-blocked"     // Port
+	Alone           = "alone"            // no other node responds
+	SetupFailed     = "setup-failed"     // Detail: the plane
 )
 
 // Codes of traces.
@@ -63,6 +72,7 @@ const (
 	TryAgain      = "try-again"
 	OlderVersion  = "older-version"
 	InCluster     = "in-cluster"
+	RunsElsewhere = "runs-elsewhere" // Address: another machine is this node
 	VolumeLost    = "volume-lost"    // the node no longer has the data of a volume
 	InUse         = "in-use"         // a task has the image or volume
 	PortPublished = "port-published" // Port, Protocol
@@ -84,10 +94,11 @@ const (
 	Encrypted = "encrypted" // "true", or missing
 	ExitCode  = "exit_code"
 	MTU       = "mtu"
-	Node      = "node"   // a name
-	Nodes     = "nodes"  // see [List]
-	Note      = "note"   // a second fact about a task
-	Output    = "output" // of a health check. It counts as a log, which viewers may not see
+	Network   = "network" // a name
+	Node      = "node"    // a name
+	Nodes     = "nodes"   // see [List]
+	Note      = "note"    // a second fact about a task
+	Output    = "output"  // of a health check. It counts as a log, which viewers may not see
 	Port      = "port"
 	Protocol  = "protocol"
 	Restart   = "restart" // the number of the restart that a task waits for

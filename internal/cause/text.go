@@ -44,6 +44,12 @@ func Headline(c spec.Cause) string {
 		return "waits until the old writer has stopped: " + c.Arg(Detail)
 	case WaitsForOld:
 		return "waits for the end of the replica that it replaces"
+	case NoPath:
+		return "has no data path to " + c.Arg(Detail)
+	case NoNetwork:
+		return "can't carry network " + c.Arg(Network) + ": " + c.Arg(Detail)
+	case AddressLost:
+		return "has lost its address " + c.Arg(Address)
 	}
 	return c.Arg(Detail)
 }

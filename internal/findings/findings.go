@@ -24,6 +24,9 @@ const (
 	MTU      = "mtu"      // long packets between two nodes are lost
 	Loss     = "loss"     // some packets between two nodes are lost
 
+	CutOff = "cut-off" // other nodes can't reach the task's node
+	Rule   = "rule"    // a rule names a published port in place of its target
+
 	Conntrack = "conntrack" // a table of connections is full, or nearly so
 )
 

@@ -22,7 +22,7 @@ func Of(t *shoalv1.Task) *Finding {
 
 // Partial reports whether some connections work despite a finding.
 func Partial(f *Finding) bool {
-	return slices.Contains([]string{Family, Address, Setup, MTU}, f.GetKind())
+	return slices.Contains([]string{Family, Address, Setup, MTU, CutOff, Rule}, f.GetKind())
 }
 
 // Compare orders findings: the worst first, and early ones last.

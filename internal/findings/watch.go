@@ -130,6 +130,9 @@ func (w *Watch) look(r Reader, t *Task, now time.Time) {
 			}
 		}
 	}
+	if s := w.services.Get(t.Service); f == nil && s != nil {
+		f, grace = Misruled(s.Spec.Name, s.Spec.AllowFrom, s.Ports), 0
+	}
 	if x.since.IsZero() || f.GetKind() != x.finding.GetKind() || f.GetTarget() != x.finding.GetTarget() {
 		x.since = now
 	}

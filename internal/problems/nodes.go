@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
@@ -57,9 +58,25 @@ var aboutOthers = []string{"managers", "gossip", "clock", "paths"}
 
 // OfNodes returns one problem for each fault of the nodes, however many nodes notice it.
 func OfNodes(nodes []*shoalv1.NodeInfo, found []Finding) []Problem {
+	down := downProblems(nodes)
+	lost, nodes := addressProblems(nodes)
 	paths, found := pathProblems(nodes, slices.Clone(found))
 	mtu, found := mtuProblems(found)
-	return slices.Concat(downProblems(nodes), paths, mtu, doctorProblems(withoutEffects(nodes, withoutMirrored(found))))
+	return slices.Concat(lost, down, paths, mtu, doctorProblems(withoutEffects(nodes, withoutMirrored(found))))
+}
+
+// addressProblems names the nodes that have lost their address. It returns the list with these as down, which
+// explains what the others say of them.
+func addressProblems(nodes []*shoalv1.NodeInfo) (out []Problem, rest []*shoalv1.NodeInfo) {
+	rest = slices.Clone(nodes)
+	for i, n := range nodes {
+		if why := api.ToCause(n.GetCutOff().GetCause()); why.Code == cause.AddressLost && n.GetStatus() == spec.NodeReady {
+			out = append(out, Problem{Level: LevelError, Title: "Node " + n.GetName() + " " + cause.Text(why),
+				Text: "Other nodes can't reach it.", Hint: "run 'shoal doctor' there", Nodes: []string{n.GetName()}, rank: rankDown})
+			rest[i] = &shoalv1.NodeInfo{Name: n.GetName(), Status: spec.NodeDown}
+		}
+	}
+	return out, rest
 }
 
 // maxDown is how many nodes that are down have a problem each. More share one.

@@ -67,8 +67,8 @@ var (
 	Through   = Hook{Host, TableMembers, "forward", Filter, Forward, 0, "keeps tasks from other nodes' VXLAN and agents' ports"}
 	RawIn     = Hook{Host, TableMembers, "untracked-in", Filter, Prerouting, -300, "keeps VXLAN out of conntrack"}
 	RawOut    = Hook{Host, TableMembers, "untracked-out", Filter, Output, -300, "keeps VXLAN out of conntrack"}
-	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the agent's socket (with NAT only)"}
-	DNSPorts  = Hook{Task, TableTask, "name-server", Filter, Output, -300, "sends DNS queries to the agent's socket and back, without conntrack"}
+	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the name server's socket (with NAT only)"}
+	DNSPorts  = Hook{Task, TableTask, "name-server", Filter, Output, -300, "sends DNS queries to the name server's socket and back, without conntrack"}
 
 	// Package policy/nft.
 	Policy = Hook{Network, TablePolicy, "policy", Filter, Prerouting, -90, "refuses connections that no rule of their services allows, after NAT"}
@@ -281,6 +281,8 @@ var Values = []Value{
 	{"conntrack zone", Network, 1, "to 16382: connections that entered by the node of this number"},
 	{"routing table", Network, TableReplies, "and a node's number: replies to connections that entered by the node"},
 	{"rule priority", Network, RuleReplies, "leads replies to the node's routing table"},
+	{"routing table", Task, TableReplies, "and an interface's number: replies on a network that the task is leaving"},
+	{"rule priority", Task, RuleReplies, "leads these replies to that table"},
 	{"route protocol", Network, ProtoOverlay, "routes to endpoints and subnets, also in tasks"},
 	{"route protocol", Network, ProtoIngress, "routes and rules of published ports, also in the host's namespace"},
 	{"device", Host, DevRelay, "VXLAN device with VNI 4094: packets for floating addresses between nodes"},

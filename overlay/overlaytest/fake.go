@@ -149,7 +149,9 @@ func (f *Fake) Observe(_ context.Context, want overlay.State) (overlay.State, er
 		case !places[ns] && !isNs && !isWay:
 			continue
 		case f.sandboxes[ns] && want.Get(k) == nil:
-			if _, ok := o.(overlay.Route); !ok {
+			switch o.(type) {
+			case overlay.Route, overlay.WayBack:
+			default:
 				continue
 			}
 		}

@@ -130,6 +130,9 @@ func (d *Dataplane) reportStrays(have *overlay.State, w *wants, p *place) {
 		return // others have routes, rules and devices there, too
 	}
 	if w.network != "" || w.task != "" {
+		if w.task != "" {
+			p.reportWaysBack(have, w.ns)
+		}
 		p.oddRules(w)
 		p.oddRoutes(w)
 		p.oddAddrs(w)
@@ -197,7 +200,8 @@ func (p *place) oddRules(w *wants) {
 			delete(missing[r.Family], prio)
 			continue
 		}
-		if w.network != "" && r.Protocol == ingressProtocol && prio == ingressPriority && r.Table&^0xffff == ingressTables {
+		if w.network != "" && r.Protocol == ingressProtocol && prio == ingressPriority && r.Table&^0xffff == ingressTables ||
+			w.task != "" && isWayBackRule(r) {
 			continue
 		}
 		p.odd.add(w.ns, "rule", fmt.Sprintf("%s, of IPv%d", r, version(r.Family)), func(_ *Dataplane, s *space) error {
@@ -235,7 +239,8 @@ func (p *place) oddRoutes(w *wants) {
 		if r.Table == unix.RT_TABLE_LOCAL && r.Type == unix.RTN_LOCAL {
 			local[r.Dst.Addr()] = append(local[r.Dst.Addr()], r.Dev)
 		}
-		if isOurs(&r.RouteFields) || w.network != "" && isIngress(&r.RouteFields) || p.kernels(r, addrs) {
+		if isOurs(&r.RouteFields) || w.network != "" && isIngress(&r.RouteFields) || p.kernels(r, addrs) ||
+			w.task != "" && isWayBack(r.Protocol, r.Table) {
 			continue
 		}
 		typ := ""

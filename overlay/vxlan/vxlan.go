@@ -311,6 +311,8 @@ func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 		return d.putFDB(o)
 	case overlay.Route:
 		return d.putRoute(o, op.Have != nil)
+	case overlay.WayBack:
+		return d.putWayBack(o, op.Have)
 	}
 	return fmt.Errorf("%s can't be created", op.Target)
 }
@@ -345,6 +347,8 @@ func (d *Dataplane) del(op overlay.Op) error {
 		return d.delLink("", o.Dev)
 	case overlay.Port:
 		return d.delLink(o.Netns, o.Dev)
+	case overlay.WayBack:
+		return d.delWayBack(o)
 	case overlay.Oddity:
 		return d.mendOddity(o)
 	case overlay.Stray:

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/process"
@@ -62,8 +63,7 @@ type Runtime struct {
 // entry is a task. Its fields are guarded by Runtime.mu.
 type entry struct {
 	record
-	udp *net.UDPConn // of its name server
-	tcp *net.TCPListener
+	dns *fdmsg.Sockets // of its name server; nil: it has none
 }
 
 // record is what is kept of a task on disk.
@@ -100,7 +100,12 @@ func New(rt *process.Runtime, cfg Config) (*Runtime, error) {
 			continue
 		}
 		if e.Status.Sandbox.Netns != "" && e.there() {
-			if err := e.takeDNS(kept[e.Status.ID]); err != nil {
+			port := e.Status.Sandbox.DNSPort
+			err := e.takeDNS(kept[e.Status.ID])
+			if err == nil && e.Status.Sandbox.DNSPort != port { // the keeper has ended, and the name server has the port
+				err = r.save(e)
+			}
+			if err != nil {
 				cfg.Log.Warn("an attached container has no name server", "task", e.Status.Name, "error", err)
 			}
 		}
@@ -134,11 +139,20 @@ func (e *entry) there() bool { return nl.SameNamespace(e.Netns, nl.Path(e.Status
 func (e *entry) openDNS() error {
 	return nl.Do(e.Status.Sandbox.Netns, func() error {
 		udp, tcp, err := process.ListenDNS(e.Status.Sandbox.DNSPort)
-		if err == nil {
-			e.udp, e.tcp, e.Status.Sandbox.DNSPort = udp, tcp, uint16(udp.LocalAddr().(*net.UDPAddr).Port)
+		if err != nil {
+			return err
 		}
-		return err
+		e.Status.Sandbox.DNSPort = uint16(udp.LocalAddr().(*net.UDPAddr).Port)
+		return e.holdDNS(udp, tcp)
 	})
+}
+
+func (e *entry) holdDNS(pc net.PacketConn, ln net.Listener) error {
+	sockets, err := fdmsg.Detach(pc, ln)
+	if err == nil {
+		e.dns = &sockets
+	}
+	return err
 }
 
 // takeDNS uses the sockets that an earlier agent has opened. Without them it opens others.
@@ -155,22 +169,14 @@ func (e *entry) takeDNS(files []*os.File) error {
 		pc.Close()
 		return err
 	}
-	udp, isUDP := pc.(*net.UDPConn)
-	tcp, isTCP := ln.(*net.TCPListener)
-	if !isUDP || !isTCP {
-		pc.Close()
-		ln.Close()
-		return errors.New("name server socket: it is of another kind")
-	}
-	e.udp, e.tcp = udp, tcp
-	return nil
+	return e.holdDNS(pc, ln)
 }
 
 // keep has the keeper hold the sockets of all name servers. r.mu is held.
 func (r *Runtime) keep() {
 	want := map[string]*entry{}
 	for id, e := range r.all {
-		if e.udp != nil {
+		if e.dns != nil {
 			want[id] = e
 		}
 	}
@@ -180,10 +186,9 @@ func (r *Runtime) keep() {
 }
 
 func (e *entry) closeDNS() {
-	if e.udp != nil {
-		e.udp.Close()
-		e.tcp.Close()
-		e.udp, e.tcp = nil, nil
+	if e.dns != nil {
+		e.dns.Close()
+		e.dns = nil
 	}
 }
 
@@ -499,29 +504,10 @@ func (r *Runtime) DNSSockets(ctx context.Context, id string) (net.PacketConn, ne
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.all[id]
-	if e == nil || e.udp == nil {
+	if e == nil || e.dns == nil {
 		return nil, nil, errors.New("its name server has no socket")
 	}
-	uf, err := e.udp.File()
-	if err != nil {
-		return nil, nil, err
-	}
-	defer uf.Close()
-	tf, err := e.tcp.File()
-	if err != nil {
-		return nil, nil, err
-	}
-	defer tf.Close()
-	pc, err := net.FilePacketConn(uf)
-	if err != nil {
-		return nil, nil, err
-	}
-	ln, err := net.FileListener(tf)
-	if err != nil {
-		pc.Close()
-		return nil, nil, err
-	}
-	return pc, ln, nil
+	return e.dns.Open()
 }
 
 // Reset implements runtime.Runtime.

@@ -22,15 +22,15 @@ import (
 )
 
 // The keeper is a process that holds the sockets of the containers' name servers, as the shims do
-// for Shoal's own tasks. Questions of the time without an agent wait in these sockets for the next
-// one. There is one keeper for a node, and none if nothing is attached.
+// for Shoal's own tasks. So the next agent finds the sockets that the node's name server
+// reads. There is one keeper for a node, and none if nothing is attached.
 //
 // The agent gives it each socket, and takes them all back when it starts.
 
 const keeperWord = "names-keeper"
 
-// patience is how long the keeper waits for an agent. Resolvers have given up by then, and the next
-// agent opens the sockets anew.
+// patience is how long the keeper waits for an agent. The name server keeps its copies of the sockets, and the next
+// agent opens others.
 const patience = 2 * time.Minute
 
 const (
@@ -221,20 +221,7 @@ func (k *keeper) give(want map[string]*entry) error {
 		if k.has[id] {
 			continue
 		}
-		// Not by File, whose Fd makes the socket a blocking one for whoever reads it.
-		u, err := e.udp.SyscallConn()
-		if err != nil {
-			return err
-		}
-		t, err := e.tcp.SyscallConn()
-		if err != nil {
-			return err
-		}
-		var terr error
-		err = u.Control(func(ufd uintptr) {
-			terr = t.Control(func(tfd uintptr) { err = k.call(message{Op: "put", ID: id}, int(ufd), int(tfd)) })
-		})
-		if err = errors.Join(err, terr); err != nil {
+		if err := k.call(message{Op: "put", ID: id}, e.dns[:]...); err != nil {
 			return err
 		}
 		k.has[id] = true

@@ -97,8 +97,7 @@ type shim struct {
 	record []byte // taskFile, as it was read
 	cgroup string // the task's
 
-	udp *net.UDPConn
-	tcp *net.TCPListener
+	dns *fdmsg.Sockets // nil: the task has no name server
 	log *logWriter
 
 	docker *net.UnixListener // of Docker's API; nil: the task has none
@@ -169,10 +168,9 @@ func shimMain(args []string) int {
 				return fail(err)
 			}
 		}
-		if err := s.openDNS(); err != nil {
+		if port, err = s.openDNS(); err != nil {
 			return fail(err)
 		}
-		port = uint16(s.udp.LocalAddr().(*net.UDPAddr).Port)
 	}
 	if s.log, err = newLogWriter(filepath.Join(s.dir, logFile), s.task.Spec.Log, s.losing); err != nil {
 		return fail(err)
@@ -244,9 +242,17 @@ func (s *shim) goesDown() {
 // systemd-shutdown in its place, of whose name comm has 15 bytes (proc_pid_comm(5)).
 func shutsDown(comm string) bool { return strings.TrimSpace(comm) == "systemd-shutdow" }
 
-func (s *shim) openDNS() (err error) {
-	s.udp, s.tcp, err = ListenDNS(0)
-	return err
+func (s *shim) openDNS() (port uint16, err error) {
+	udp, tcp, err := ListenDNS(0)
+	if err != nil {
+		return 0, err
+	}
+	port = uint16(udp.LocalAddr().(*net.UDPAddr).Port)
+	sockets, err := fdmsg.Detach(udp, tcp)
+	if err == nil {
+		s.dns = &sockets
+	}
+	return port, err
 }
 
 // ListenDNS opens the name server's sockets in the caller's network namespace: one port, UDP and
@@ -346,19 +352,11 @@ func (s *shim) serve(c *net.UnixConn) {
 		answer(nil, int(f.Fd()))
 		f.Close()
 	case "dns":
-		if s.udp == nil {
+		if s.dns == nil {
 			answer(errors.New("a task in the node's own namespace has no name server"))
 			return
 		}
-		u, err1 := s.udp.File()
-		t, err2 := s.tcp.File()
-		if err := errors.Join(err1, err2); err != nil {
-			answer(err)
-			return
-		}
-		answer(nil, int(u.Fd()), int(t.Fd()))
-		u.Close()
-		t.Close()
+		answer(nil, s.dns[:]...)
 	case "record":
 		f, err := s.recordFile()
 		if err != nil {

@@ -34,7 +34,9 @@ func gossipFindings(self string, silent []spec.Peer, replies []nodeReply, others
 	var out []doctor.Finding
 	if len(gone) == others && others > 1 {
 		return append(out, doctor.Error(fmt.Sprintf("none of the %d other nodes responds: this node's network fails, or all others are down", others),
-			"start the other machines, or check this node's link with 'ip addr' and 'ping', and its firewall with 'nft list ruleset'"))
+			"start the other machines, or check this node's link with 'ip addr' and 'ping', and its firewall with 'nft list ruleset'; "+
+				"if the managers have other addresses now, run 'shoal join --rejoin' with one of them").
+			Because(cause.Alone))
 	}
 	if len(blocked) > 0 {
 		out = append(out, doctor.Warn(fmt.Sprintf("a firewall probably drops gossip between %s and %s, so they send each other no new connections if other nodes have replicas", self, blocked),

@@ -51,7 +51,7 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 	switch {
 	case noLeader != nil && up < need && len(down) > 0:
 		out = append(out, doctor.Error(fmt.Sprintf("no quorum, so %s; %d of %d managers down: %s", nothing, len(down), all, down),
-			startAgent+"; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left").
+			down.unlessStopped("; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left")).
 			Because(cause.NoQuorum, cause.Nodes, down.names()))
 	case noLeader != nil && out == nil:
 		out = append(out, doctor.Error("the managers have no leader, so "+nothing+": "+doctor.OneLine(noLeader.Error()),
@@ -62,11 +62,19 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 			rest = fmt.Sprintf("the cluster tolerates the loss of %d more", spare)
 		}
 		out = append(out, doctor.Warn(fmt.Sprintf("%d of %d managers down: %s; %s", len(down), all, down, rest),
-			startAgent+", or replace a lost manager: 'shoal node rm --force', then 'shoal join'").
+			down.unlessStopped(", or replace a lost manager: 'shoal node rm --force', then 'shoal join'")).
 			Because(cause.ManagersDown, cause.Nodes, down.names()))
 	}
 	if out == nil {
 		out = []doctor.Finding{doctor.OK("the leader responds")}
 	}
 	return out
+}
+
+// unlessStopped returns the advice to start the agents. It adds what to do about lost machines, unless all respond.
+func (l nodeList) unlessStopped(lost string) string {
+	if slices.ContainsFunc(l, func(r nodeReply) bool { return !r.stopped() }) {
+		return startAgent + lost
+	}
+	return startAgent
 }

@@ -30,7 +30,7 @@ func (v *Verifier) Check(_ context.Context, node *doctor.Node, r *doctor.Report)
 	}
 	slices.Sort(out)
 	r.Add("endpoints", doctor.Error("nodes announce addresses or replicas that the managers didn't assign to them, and these are ignored: "+strings.Join(out, ", "),
-		"if this continues, the node's key may be stolen: remove the node with 'shoal node rm --force'"))
+		"this ends within seconds if the node was cut off; otherwise compare its tasks with 'shoal node ps NODE', and restart its agent"))
 }
 
 var descNotGiven = metrics.Desc("endpoints_not_given", "Endpoints on networks of this node that another node says it has, and the managers say it has not.")

@@ -18,6 +18,9 @@ func (d *Directory) ManagerAddrs() []string {
 			out = append(out, a)
 		}
 	}
+	if d.cfg.MovedManagers != nil {
+		out = d.cfg.MovedManagers()
+	}
 	a := d.cfg.Assignment()
 	if g := d.g.Load(); g != nil {
 		for _, p := range g.Snapshot().Members {

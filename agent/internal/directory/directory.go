@@ -19,6 +19,8 @@ type Config struct {
 	Assignment func() *assignment.Assignment
 	// SavedManagers returns the managers' control addresses as the node has them on disk.
 	SavedManagers func() []string
+	// MovedManagers returns the control addresses of those that are no longer where the lists say. It may be nil.
+	MovedManagers func() []string
 	Manager       func() *control.Manager // returns the node's own manager, or nil
 	Changed       func()                  // is called when the node has other gossip keys
 	Log           *slog.Logger

@@ -39,5 +39,6 @@ func Run(ctx context.Context, n *Node, checks ...Check) *shoalv1.DoctorResponse 
 	for _, check := range checks {
 		check(ctx, n, r)
 	}
+	fold(r.resp.GetChecks(), n.Self.Name)
 	return r.resp
 }

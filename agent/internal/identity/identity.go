@@ -30,11 +30,21 @@ type Identity struct {
 	ListenAddr   netip.Addr `json:"listen_addr,omitzero"`
 	DataPathAddr netip.Addr `json:"data_path_addr,omitzero"`
 	NATed        bool       `json:"nat,omitempty"`
+	// Homes tell where the addresses were that the node listens on. Moved is set if one has ever changed.
+	Homes []Home `json:"homes,omitempty"`
+	Moved bool   `json:"moved,omitempty"`
 	// Solo: the node is in no cluster, and Cluster is a hidden one for its own containers.
 	Solo bool `json:"solo,omitempty"`
 	// Managers are the control addresses last heard of, for a start while
 	// gossip knows nobody yet.
 	Managers []string `json:"managers,omitempty"`
+}
+
+// Home is an address with its device.
+type Home struct {
+	Prefix netip.Prefix `json:"prefix"`
+	Device string       `json:"device"`
+	MAC    string       `json:"mac,omitempty"`
 }
 
 // Format is the version of node.json that this build reads and writes.

@@ -1,14 +1,19 @@
 package kernel
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/reconcile"
 )
+
+// processPlanes names the targets of the planes that change nothing in the kernel.
+var processPlanes = map[string]string{"dns": "name server"}
 
 // CheckPlanes reports whether the kernel is as each plane wants it.
 func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report) {
@@ -27,9 +32,10 @@ func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report
 			if failed > 1 {
 				first += fmt.Sprintf(" (and %d more)", failed-1)
 			}
-			r.Add(p.Name(), doctor.Error("can't set up "+first, ""))
+			r.Add(p.Name(), doctor.Error("can't set up "+first, "").Because(cause.SetupFailed, cause.Detail, p.Name()))
 		} else {
-			r.Add(p.Name(), doctor.OK(fmt.Sprintf("the kernel is up to date; the last pass took %s", p.Last().Elapsed.Round(time.Microsecond))))
+			target := cmp.Or(processPlanes[p.Name()], "kernel")
+			r.Add(p.Name(), doctor.OK(fmt.Sprintf("the %s is up to date; the last pass took %s", target, p.Last().Elapsed.Round(time.Microsecond))))
 		}
 	}
 }

@@ -69,15 +69,9 @@ func PortOwner(proto string, port uint16) string {
 }
 
 // NotLocalError says that no interface of this machine has an address.
-type NotLocalError struct {
-	Addr netip.Addr
-	Node string // the node that joined with the address; empty: it is about to join
-}
+type NotLocalError struct{ Addr netip.Addr }
 
 func (e *NotLocalError) Error() string {
-	if e.Node != "" {
-		return fmt.Sprintf("node %s joined with the address %s, which this machine doesn't have", e.Node, e.Addr)
-	}
 	return fmt.Sprintf("address %s is not one of this machine's: give one of its own with --advertise-addr", e.Addr)
 }
 

@@ -61,6 +61,9 @@ func (a *Server) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceRe
 	if err := a.adopted(ctx); err != nil {
 		return nil, err
 	}
+	if req.Msg.GetResolve() != "" {
+		return connect.NewResponse(a.resolve(ctx, req.Msg)), nil
+	}
 	if req.Msg.GetReplica() != "" {
 		if resp := a.cfg.AimProxy(req.Msg); resp != nil {
 			resp.Node = a.nodeName()

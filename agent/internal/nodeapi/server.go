@@ -43,6 +43,8 @@ type Tasks interface {
 	Freeze(ctx context.Context, ids []string) (thaw func() (pause time.Duration, held bool), err error)
 	Paused(ctx context.Context, id string) bool
 	LastRun(id string)
+	Sandboxes() (out []spec.Sandbox, whole bool)
+	SearchDomains(t spec.TaskSpec) []string
 }
 
 // Config is what a Server needs of its node.

@@ -30,7 +30,7 @@ func Wires(v *spec.View, places []trace.Place) (out []trace.Wire) {
 			if !n.Internal {
 				w.Ports, direct = direct, nil
 			}
-			if service.Ingress == n.ID {
+			if service.EntersBy(n.ID) {
 				w.Ports = slices.Concat(w.Ports, service.Ports)
 			}
 			for _, addr := range a.Addrs {

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // CheckOwn reports the blocked paths between this node and others. It includes those that the others have told
@@ -24,22 +26,39 @@ func (w *Watcher) CheckOwn(_ context.Context, node *doctor.Node, r *doctor.Repor
 		r.Add("paths", doctor.OK(fmt.Sprintf("%d other nodes respond over VXLAN", n)))
 		return
 	}
-	for _, name := range told {
-		r.Add("paths", w.blockedPath(doctor.Error(fmt.Sprintf("%s can't reach %s (%s) over VXLAN, so traffic between their tasks is lost", name, node.Self.Name, node.Self.Addr),
-			fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", w.pathPort())), node.Self.Name))
+	self, nodes := node.Self, append(slices.Clone(told), node.Self.Name)
+	hint := fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", w.pathPort())
+	message := fmt.Sprintf("%s can't reach %s (%s) over VXLAN", spec.Few(told), self.Name, self.Addr)
+	if len(dark) > 0 {
+		var others []string
+		since, verb := dark[0].since, "is"
+		for _, d := range dark {
+			nodes, others = append(nodes, d.name), append(others, fmt.Sprintf("%s (%s)", d.name, d.addr))
+			if d.since.Before(since) {
+				since = d.since
+			}
+		}
+		if others = append(others, told...); len(others) > 1 {
+			verb = "are"
+		} else {
+			hint = fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", w.pathPort(), self.Addr, dark[0].addr)
+		}
+		slices.Sort(others)
+		message = fmt.Sprintf("%s %s unreachable over VXLAN from %s (%s) for %s", spec.Few(others), verb, self.Name, self.Addr, time.Since(since).Round(time.Second))
 	}
-	for _, d := range dark {
-		r.Add("paths", w.blockedPath(doctor.Error(
-			fmt.Sprintf("%s (%s) is unreachable over VXLAN from %s (%s) for %s, so traffic between their tasks is lost",
-				d.name, d.addr, node.Self.Name, node.Self.Addr, time.Since(d.since).Round(time.Second)),
-			fmt.Sprintf("open %s between %s and %s in both directions, in the firewalls of both nodes and of the network", w.pathPort(), node.Self.Addr, d.addr)), d.name, node.Self.Name))
-	}
+	slices.Sort(nodes)
+	r.Add("paths", w.blockedPath(doctor.Error(message+", so traffic between their tasks is lost", hint), nodes...))
 }
 
 // CheckFar reports the blocked paths between other nodes.
 func (w *Watcher) CheckFar(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	for _, f := range farPathFindings(n.Self.Name, n.Cluster().Nodes, w.pathPort()) {
-		r.Add("paths", w.blockedPath(f))
+		r.Add("paths", w.blockedPath(f, cause.NodesOf(f.Cause)...))
+	}
+	for _, other := range n.Cluster().Nodes {
+		if why := api.ToCause(other.GetCutOff().GetCause()); why.Code == cause.NoNetwork && other.GetId() != n.Self.NodeID {
+			r.Add("paths", doctor.Warn(other.GetName()+" "+cause.Text(why), "run 'shoal doctor' there").Because(cause.NoNetwork))
+		}
 	}
 }
 
@@ -55,13 +74,29 @@ func (w *Watcher) blockedPath(f doctor.Finding, nodes ...string) doctor.Finding 
 // maxFarPaths bounds the paths between other nodes that doctor names.
 const maxFarPaths = 5
 
-// farPathFindings lists the blocked paths between other nodes than the one named self.
+// farPathFindings lists the blocked paths between other nodes than the one named self. A node that is cut off has one
+// finding for all of its paths.
 func farPathFindings(self string, nodes []*shoalv1.NodeInfo, ports string) []doctor.Finding {
 	var out []doctor.Finding
+	blamed := map[string]bool{}
 	for _, n := range nodes {
-		for _, other := range slices.DeleteFunc(slices.Clone(n.Unreached), func(o string) bool { return n.Name == self || o == self || o < n.Name }) {
-			f := findings.Blocked(n.Name, other, ports)
-			out = append(out, doctor.Warn(f.Message, f.Hint))
+		blamed[n.GetName()] = n.GetCutOff() != nil && !n.GetCutOff().GetDoubtful() && len(n.GetCutOff().GetNetworks()) == 0
+	}
+	add := func(from, to string, about ...string) {
+		f := findings.Blocked(from, to, ports)
+		out = append(out, doctor.Warn(f.Message, f.Hint).Because(cause.PathBlocked, cause.Nodes, cause.List(about...)))
+	}
+	for _, n := range nodes {
+		name := n.GetName()
+		others := slices.DeleteFunc(slices.Clone(n.GetUnreached()), func(o string) bool { return name == self || o == self })
+		if blamed[name] && len(others) > 0 {
+			add(name, spec.Few(others), name)
+			continue
+		}
+		for _, other := range others {
+			if name < other && !blamed[other] {
+				add(name, other, name, other)
+			}
 		}
 	}
 	return out[:min(len(out), maxFarPaths)]

@@ -23,16 +23,18 @@ import (
 // An echo has to get there and back, as what is sent by a VIP has to: a path of which
 // one direction is dead is dead for both ends.
 const (
-	pathTick     = 100 * time.Millisecond
-	pathIdle     = 500 * time.Millisecond // between looks, while there is nobody to probe
-	pathInterval = 500 * time.Millisecond // between probes of one node, where there are few
-	pathRate     = 64                     // probes per second of nodes in no doubt, and as many of dark ones
-	pathBurst    = 32                     // probes per tick at most
-	pathWait     = 500 * time.Millisecond // for an answer
-	pathMisses   = 3                      // in a row, until a path is held for dead
-	pathAgain    = 200 * time.Millisecond // between probes of a dead path that begins to answer
-	pathDark     = time.Second            // between probes of a dead path, where there are few
-	pathGood     = 2                      // answers in a row, until it is held for well
+	pathTick      = 100 * time.Millisecond
+	pathIdle      = 500 * time.Millisecond // between looks, while there is nobody to probe
+	pathInterval  = 500 * time.Millisecond // between probes of one node, where there are few
+	pathRate      = 64                     // probes per second of nodes in no doubt, and as many of dark ones
+	pathBurst     = 32                     // probes per tick at most
+	pathWait      = 500 * time.Millisecond // for an answer
+	pathWitnesses = 3                      // nodes that are probed at least
+	pathHurry     = 5 * time.Millisecond   // between looks, while a replica waits for first answers
+	pathMisses    = 3                      // in a row, until a path is held for dead
+	pathAgain     = 200 * time.Millisecond // between probes of a dead path that begins to answer
+	pathDark      = time.Second            // between probes of a dead path, where there are few
+	pathGood      = 2                      // answers in a row, until it is held for well
 	// One that is dead again so soon has to answer twice as often in a row as the
 	// last time, up to pathGoodMax: nobody is helped by a path that comes and goes.
 	pathSoon    = 30 * time.Second
@@ -71,6 +73,7 @@ type pathPeer struct {
 	need       int  // of these, for a dead path to be well
 	dark       bool
 	since      time.Time // of the last change of dark
+	answered   bool      // ever
 	unmeasured bool      // it was not asked yet
 }
 
@@ -79,6 +82,7 @@ func newPaths() *paths { return &paths{peers: map[string]*pathPeer{}} }
 // follow sets whom to probe, from a View: nodes that live, answer probes, and have
 // an endpoint on a network that is here. Where a published port leads, that is so on
 // every node. With floating addresses all nodes are probed: a node gives these up if it misses most of the others.
+// A dead path is probed until it works, and further nodes are if there are few: one path doesn't show which end fails.
 func (p *paths) follow(v *spec.View) {
 	here := map[string]bool{}
 	for _, n := range v.Networks {
@@ -91,9 +95,29 @@ func (p *paths) follow(v *spec.View) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	answers := func(x spec.Peer) bool {
+		return x.ID != v.Self && x.Liveness != spec.PeerDead && x.Answers && x.Number >= 1 && x.Number <= spec.MaxNodes
+	}
+	needed, probes := 0, hasOverlay(v)
+	for _, x := range v.Peers {
+		if o := p.peers[x.ID]; o != nil && o.dark && answers(x) {
+			shares[x.ID], probes = true, true
+		}
+		if shares[x.ID] && answers(x) {
+			needed++
+		}
+	}
+	// The nodes after this one are its witnesses, so that no node is everybody's.
+	self := max(slices.IndexFunc(v.Peers, func(x spec.Peer) bool { return x.ID == v.Self }), 0)
+	for i := 1; probes && needed < pathWitnesses && i < len(v.Peers); i++ {
+		if x := v.Peers[(self+i)%len(v.Peers)]; !shares[x.ID] && answers(x) {
+			shares[x.ID] = true
+			needed++
+		}
+	}
 	seen := map[string]bool{}
 	for _, x := range v.Peers {
-		if x.ID == v.Self || x.Liveness == spec.PeerDead || !x.Answers || x.Number < 1 || x.Number > spec.MaxNodes || !shares[x.ID] {
+		if !answers(x) || !shares[x.ID] {
 			continue
 		}
 		seen[x.ID] = true
@@ -108,6 +132,34 @@ func (p *paths) follow(v *spec.View) {
 			delete(p.peers, id)
 		}
 	}
+}
+
+func hasOverlay(v *spec.View) bool {
+	return slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge })
+}
+
+// hurry has the nodes asked at the next tick that have neither answered nor missed a probe.
+func (p *paths) hurry() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range p.peers {
+		if x.good+x.misses == 0 && !x.dark {
+			x.unmeasured, x.awaiting, x.sent = false, false, time.Time{}
+		}
+	}
+}
+
+// settled reports whether each path has worked, or is dead. Of many nodes, enough witnesses suffice.
+func (p *paths) settled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	known := 0
+	for _, x := range p.peers {
+		if x.dark || x.answered {
+			known++
+		}
+	}
+	return known >= min(len(p.peers), pathBurst)
 }
 
 // probe is an echo to be asked for.
@@ -195,7 +247,7 @@ func (p *paths) answer(from netip.Addr, seq uint16, now time.Time) (changed bool
 		if x.to != from || x.seq-seq > pathMisses || int16(seq-x.heard) <= 0 {
 			continue
 		}
-		x.heard = seq
+		x.heard, x.answered = seq, true
 		if seq == x.seq {
 			x.awaiting = false
 		} else {

@@ -117,10 +117,14 @@ func TestPathsDieAndComeBack(t *testing.T) {
 	v := pathView(3)
 	v.Peers[1].Liveness, v.Peers[2].Answers, v.Endpoints[3].Network = spec.PeerDead, false, "here"
 	s.p.follow(v)
-	s.want("none shares anything")
+	s.want("a dead path counts until it works", "n3")
+	s.loses = func(netip.Addr) bool { return false }
+	s.run(10*time.Second, pathTick)
+	v.Networks = nil
+	s.p.follow(v)
 	s.sent = 0
 	s.run(5*time.Second, pathTick)
-	if s.sent > 0 {
+	if s.want("no network is here"); s.sent > 0 {
 		t.Errorf("%d probes of nodes that have nothing to do with this one", s.sent)
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
@@ -39,12 +40,16 @@ type Config struct {
 
 // Watcher probes the data path to the nodes with which this one shares networks.
 type Watcher struct {
-	cfg   Config
-	paths *paths
+	cfg    Config
+	paths  *paths
+	hurry  chan struct{} // size 1
+	broken broken
 }
 
 // New returns a Watcher. It probes nobody before Run and Follow.
-func New(cfg Config) *Watcher { return &Watcher{cfg: cfg, paths: newPaths()} }
+func New(cfg Config) *Watcher {
+	return &Watcher{cfg: cfg, paths: newPaths(), hurry: make(chan struct{}, 1)}
+}
 
 // Follow takes from a View whom to probe, and marks its peers whose data path is dead.
 func (w *Watcher) Follow(v *spec.View) {
@@ -52,8 +57,23 @@ func (w *Watcher) Follow(v *spec.View) {
 	w.paths.darken(v)
 }
 
-// Report adds the nodes whose data path is dead to a report.
+// Probed waits until each path that is probed has worked, or is dead.
+func (w *Watcher) Probed(ctx context.Context) error {
+	if w.cfg.OpenProber == nil || w.paths.settled() {
+		return nil
+	}
+	wake.Up(w.hurry)
+	for sleep.For(ctx, pathHurry) && !w.paths.settled() {
+	}
+	if dark, _ := w.paths.dark(); len(dark) > 0 {
+		sleep.For(ctx, pathDark) // the other ends find out a little later
+	}
+	return ctx.Err()
+}
+
+// Report adds the nodes whose data path is dead to a report, and the networks that this node can't carry.
 func (w *Watcher) Report(req *shoalv1.ReportRequest) {
+	req.Broken = append(req.Broken, w.broken.update(w.cfg.View(), w.cfg.Failed(), w.tunnelsFail(), time.Now())...)
 	dark, _ := w.paths.dark()
 	for _, d := range dark {
 		req.DarkPeers = append(req.DarkPeers, d.id)
@@ -72,7 +92,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 	}
 	defer shut()
-	var tried time.Time
+	var tried, hurried time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -80,6 +100,9 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
+		case <-w.hurry:
+			tried, hurried = time.Time{}, time.Now()
+			w.paths.hurry()
 		}
 		w.tellPath()
 		changed := false
@@ -101,7 +124,9 @@ func (w *Watcher) Run(ctx context.Context) {
 			timer.Reset(pathIdle)
 			continue
 		}
-		timer.Reset(pathTick)
+		if timer.Reset(pathTick); time.Since(hurried) < pathTick && !w.paths.settled() {
+			timer.Reset(pathHurry)
+		}
 		if conn == nil {
 			// While there is none, nothing is known: of what was asked before neither.
 			if time.Since(tried) < pathIdle {
@@ -139,7 +164,7 @@ func (w *Watcher) tellPath() {
 // answersProbes tells whether the namespace that does is made.
 func (w *Watcher) answersProbes() bool {
 	v := w.cfg.View()
-	if v == nil || !slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge }) {
+	if v == nil || !hasOverlay(v) {
 		return false
 	}
 	// A network of the View that is shown has been made (see hold), and the

@@ -131,10 +131,10 @@ func (p *Proxy) exchange(c *child, req wire.Request, fds ...int) (reply wire.Rep
 	if err := c.conn.SetDeadline(time.Now().Add(callTime)); err != nil {
 		return reply, nil, err
 	}
-	if err := wire.Send(c.conn, req, fds...); err != nil {
+	if err := fdmsg.SendLarge(c.conn, req, fds...); err != nil {
 		return reply, nil, err
 	}
-	if received, err = wire.Receive(c.conn, &reply); err != nil {
+	if received, err = fdmsg.ReceiveLarge(c.conn, &reply); err != nil {
 		return reply, nil, err
 	}
 	p.addCounts(reply.Counts)

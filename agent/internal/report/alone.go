@@ -32,3 +32,10 @@ func (r *Reporter) Answered() {
 	r.answered = time.Now()
 	r.mu.Unlock()
 }
+
+// Silence returns how long no manager has answered.
+func (r *Reporter) Silence() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.answered)
+}

@@ -21,6 +21,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
@@ -66,6 +68,8 @@ type Node struct {
 	// Reported gets each report with the leader's answer.
 	Reported func(*shoalv1.ReportRequest, *shoalv1.ReportResponse)
 	Evicted  func(reason string) // is called when the managers no longer know this node
+	// Displaced is called when another machine, at an address, runs as this node.
+	Displaced func(addr string)
 }
 
 // Reporter sends a node's reports, and remembers what the leader has acknowledged.
@@ -138,6 +142,8 @@ func (r *Reporter) Run(ctx context.Context, node Node) {
 			r.cfg.Log.Debug("report failed", "error", err)
 			if apierr.Removed(err) {
 				node.Evicted(err.Error())
+			} else if why := causeof.Error(err); why.Code == cause.RunsElsewhere {
+				node.Displaced(why.Arg(cause.Address))
 			}
 			sleep.For(ctx, r.cfg.Assignment().Patience(100*time.Millisecond))
 			wake.Up(r.wake)
@@ -182,7 +188,9 @@ func (r *Reporter) report(ctx context.Context, node Node) error {
 // describe returns a report with the facts about the machine.
 func (r *Reporter) describe() *shoalv1.ReportRequest {
 	n := r.cfg.Node()
+	addrs := api.Node(n)
 	return &shoalv1.ReportRequest{
+		ListenAddr: addrs.GetListenAddr(), DataPathAddr: addrs.GetDataPathAddr(),
 		Node: n.ID, Addr: n.Addr.String(), ControlPort: int32(n.ControlPort), GossipPort: int32(n.GossipPort),
 		DataPath: n.DataPath, Platform: n.Platform, Level: state.Level, Build: n.Build, EngineLabels: r.cfg.Labels,
 		NanoCpus: int64(cmp.Or(r.cfg.CPUs, goruntime.NumCPU())) * 1e9,

@@ -29,6 +29,7 @@ func (m *Tasks) Halt(ctx context.Context) {
 		}
 		named = true
 		served = served || r.serves()
+		r.lingers = *r.endpoint != spec.EndpointDraining
 		draining := spec.EndpointDraining
 		r.endpoint = &draining
 	}

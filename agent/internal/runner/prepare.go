@@ -39,7 +39,7 @@ func (r *runner) prepare(
 	r.ns = sb.Netns
 	r.mu.Unlock()
 	if sb.Netns != "" {
-		if err := r.serveDNS(ctx); err != nil {
+		if err := r.serveDNS(ctx, sb.DNSPort); err != nil {
 			return t, sb, err
 		}
 	}

@@ -148,10 +148,20 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 		why = cause.With(why, cause.Note, st.Note)
 	}
 	listened, health := r.status.Listened || f.heard, f.health(r.task)
+	unannounced := r.task.Service != "" && r.task.Status.State < spec.TaskRunning && r.status.State < spec.TaskRunning
 	moved := r.endpoint == nil || *r.endpoint != ep
 	same := !moved && r.status.State == state && r.status.Message == cause.Text(why) && r.status.Listened == listened && r.status.Health == health && r.status.Paused == f.paused
 	r.mu.Unlock()
 	if same {
+		return
+	}
+	if unannounced && state == spec.TaskRunning && r.cfg.Probed != nil && !r.probed {
+		// Clients come, and the old replica stops, when this one runs. By then all must know whether they reach it.
+		r.probed = true
+		_ = r.whileWanted(ctx, probeTimeout, r.cfg.Probed)
+		if now, err := r.programState(ctx); r.unwanted() == "" && ctx.Err() == nil && (err != nil || now.State != runtime.Exited) {
+			r.tell(ctx, st)
+		}
 		return
 	}
 	r.set(func() {

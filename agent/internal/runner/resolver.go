@@ -2,45 +2,49 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/dns"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/spec"
 )
 
 const dnsPort = 53 // RFC 1035 section 4.2
 
+// NameServer answers the DNS queries of tasks. Its methods don't wait.
+type NameServer interface {
+	// Serve takes a task's sockets, in place of earlier ones.
+	Serve(names.Task, net.PacketConn, net.Listener) error
+	// Update changes what a task may ask for. It ignores a task that isn't served.
+	Update(names.Task)
+	// Drop closes a task's sockets.
+	Drop(id string)
+}
+
 // serveDNS answers at 127.0.0.11 of the task's namespace until the task is
 // released.
-func (r *runner) serveDNS(ctx context.Context) error {
+func (r *runner) serveDNS(ctx context.Context, port uint16) error {
 	pc, ln, err := r.rt.DNSSockets(ctx, r.id)
 	if err != nil {
 		return fmt.Errorf("name server of task %s: %w", r.name(), err)
 	}
 	r.mu.Lock()
-	r.sees()
-	r.mu.Unlock()
-	dctx, cancel := context.WithCancel(r.ctx)
-	r.stopDNS = cancel
-	r.wg.Go(func() {
-		defer cancel()
-		if err := r.cfg.DNS.Serve(dctx, r.asker.Load, pc, ln); err != nil && dctx.Err() == nil && !errors.Is(err, net.ErrClosed) {
-			r.log.Error("a task's name server stopped", "task", r.name(), "error", err)
-		}
-	})
+	defer r.mu.Unlock()
+	r.dnsPort = port
+	if err := r.cfg.DNS.Serve(r.asker(), pc, ln); err != nil {
+		return fmt.Errorf("name server of task %s: %w", r.task.Name, err)
+	}
 	return nil
 }
 
-// sees sets what the task may ask for, from its attachments. Tasks.mu is held.
-func (r *runner) sees() {
+// asker returns what the task may ask for, from its attachments. Tasks.mu is held.
+func (r *runner) asker() names.Task {
 	t := r.task
-	a := &dns.Asker{Task: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, NDots: ndots(t.Spec.DNSOptions), NoForward: true}
+	a := names.Task{ID: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, Port: r.dnsPort, NDots: ndots(t.Spec.DNSOptions),
+		NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker}
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
 		if at.Leaving != 0 {
 			continue
@@ -68,10 +72,7 @@ func (r *runner) sees() {
 			a.Links[strings.ToLower(alias)] = target
 		}
 	}
-	if rt, ok := r.rt.(runtime.Attacher); ok && t.Spec.Owner.Kind == spec.OwnerDocker {
-		a.Beside = func() netip.AddrPort { return rt.OwnerResolver(a.Task, len(a.Networks)) }
-	}
-	r.asker.Store(a)
+	return a
 }
 
 // ndots tells whether the resolver options (resolv.conf(5)) ask for names with
@@ -83,4 +84,12 @@ func ndots(options []string) bool {
 		}
 	}
 	return false
+}
+
+// SearchDomains returns those of a task's resolv.conf.
+func (m *Tasks) SearchDomains(t spec.TaskSpec) []string {
+	if len(t.DNSSearch) == 0 {
+		return m.cfg.Search()
+	}
+	return slices.DeleteFunc(slices.Clone(t.DNSSearch), func(d string) bool { return d == "." })
 }

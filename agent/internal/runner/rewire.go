@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -20,6 +21,9 @@ type hostsLine struct {
 // detachRetry is the wait between tries to take a task off a network.
 const detachRetry = time.Second
 
+// lastRequests is how long a replica keeps a network after the last node has stopped sending to it.
+const lastRequests = 500 * time.Millisecond
+
 // detach takes the task off the networks that it is leaving, while it runs: no
 // new connections first, then the interface, which is rewire's part. It returns
 // false when that came to nothing because the task is to end, or ctx did.
@@ -29,13 +33,24 @@ func (r *runner) detach(ctx context.Context) bool {
 	for _, a := range r.task.Attachments {
 		leaving = max(leaving, a.Leaving)
 	}
-	done := leaving <= r.detached
+	t, done, served := r.task, leaving <= r.detached, r.serves()
 	r.mu.Unlock()
 	if done {
 		return true
 	}
-	r.node.Publish()
+	if served { // published ports may have to move, and the other networks must be ready for them
+		r.node.Publish()
+		if err := r.whileWanted(ctx, takeTimeout, func(ctx context.Context) error {
+			return cmp.Or(r.node.Wired(ctx, t), r.node.Settled(ctx))
+		}); err != nil && ctx.Err() == nil && r.unwanted() == "" {
+			r.log.Warn("disconnecting a replica before every node reaches it on its other networks", "task", t.Name, "error", err)
+		}
+	}
+	r.set(func() { r.yielded = leaving })
 	err := r.whileWanted(ctx, DrainTimeout, r.node.Settled)
+	if err == nil && served {
+		r.waitUnless(ctx, lastRequests)
+	}
 	if ctx.Err() != nil || r.unwanted() != "" {
 		return false
 	}
@@ -113,6 +128,9 @@ func (r *runner) rewire(ctx context.Context) bool {
 			if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {
 				r.log.Debug("connected a task before every node confirmed its route", "task", t.Name, "missing", err)
 			}
+		}
+		if err == nil && !joins && t.Service != "" {
+			_ = r.whileWanted(ctx, routeTimeout, r.node.Settled) // the other nodes keep its name while they have its endpoint
 		}
 		if err == nil {
 			r.set(func() { r.status.Wired = max(r.status.Wired, target) })

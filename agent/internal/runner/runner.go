@@ -4,10 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -29,11 +27,13 @@ type runner struct {
 	ns       string              // the namespace of this run: the task may have another name by now
 	endpoint *spec.EndpointState // nil: not announced
 	adopting bool                // it has not looked at the program yet
-	stopDNS  context.CancelFunc
+	dnsPort  uint16
 	// stopDocker ends what answers at the task's socket of Docker's API; nil: it has none.
 	stopDocker context.CancelFunc
-	asker      atomic.Pointer[dns.Asker]
 	detached   uint64 // attachments that left up to this version are off the network
+	yielded    uint64 // those up to this version take no new connections
+	lingers    bool   // it took connections until it was told to stop
+	probed     bool   // the paths to other nodes are known; only tell uses it
 	fit        fitness
 	backend    backendState  // of an attached container
 	heard      bool          // who ran it in the foreground knows of its end, or is gone

@@ -20,7 +20,8 @@ func (m *Tasks) Sandboxes() (out []spec.Sandbox, whole bool) {
 	for _, r := range m.runners {
 		if r.sandbox != nil {
 			sb := *r.sandbox
-			sb.Attachments = r.attachments()
+			sb.Attachments, sb.Yielded = r.attachments(), r.yielded
+			sb.Stopping = r.lingers && r.endpoint != nil && *r.endpoint == spec.EndpointDraining
 			out = append(out, sb)
 		}
 	}
@@ -72,7 +73,7 @@ func (m *Tasks) Endpoints() []spec.Endpoint {
 			if a.Service != "" && state == spec.EndpointActive {
 				state, _ = r.backendEndpoint()
 			}
-			if a.Leaving != 0 {
+			if a.Leaving != 0 && (a.Leaving <= r.yielded || r.task.Service == "") {
 				state = spec.EndpointDraining
 			}
 			out = append(out, spec.Endpoint{Task: r.id, TaskName: r.task.Name, Hostname: hostname(r.task),

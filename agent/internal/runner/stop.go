@@ -21,6 +21,7 @@ import (
 func (r *runner) stop(ctx context.Context, as spec.TaskState, why spec.Cause) error {
 	r.mu.Lock()
 	served := r.serves()
+	r.lingers = r.endpoint != nil && *r.endpoint != spec.EndpointDraining
 	r.mu.Unlock()
 	r.announce(spec.EndpointDraining)
 	r.state(spec.TaskStopping, cause.Otherf("draining"))
@@ -115,7 +116,7 @@ func (r *runner) release(ctx context.Context) {
 
 // takeDown takes the task off the network and removes its sandbox.
 func (r *runner) takeDown(ctx context.Context) {
-	r.set(func() { r.sandbox, r.endpoint = nil, nil })
+	r.set(func() { r.sandbox, r.endpoint, r.lingers = nil, nil, false })
 	if st, err := r.programState(ctx); err != nil || st.State != runtime.Exited {
 		r.programEnded(runtime.Status{ExitCode: 128 + int(syscall.SIGKILL)}, false) // as Release does
 	} else {
@@ -124,10 +125,9 @@ func (r *runner) takeDown(ctx context.Context) {
 	if t, _, ok := r.Find(r.id); ok && r.cfg.Count != nil {
 		r.cfg.Count(t, time.Now())
 	}
-	for _, stop := range []func(){r.stopDNS, r.stopDocker} {
-		if stop != nil {
-			stop()
-		}
+	r.cfg.DNS.Drop(r.id)
+	if r.stopDocker != nil {
+		r.stopDocker()
 	}
 	if !r.insist(ctx, "the task's sandbox can't be removed; trying again", r.rt.Release) {
 		return

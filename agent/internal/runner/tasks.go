@@ -20,7 +20,6 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
@@ -36,6 +35,7 @@ const (
 	wireSlowly   = 2 * time.Minute        // when there is none but want of time
 	routeTimeout = 300 * time.Millisecond // for the other nodes' routes to it: none sends it traffic before it has one, see hold
 	takeTimeout  = 15 * time.Second       // for every node's balancer to choose it, before it is said to run
+	probeTimeout = 4 * time.Second        // for the first verdicts on the paths to other nodes
 	leftTimeout  = 2 * time.Second        // the same, once the node has left the cluster and nobody answers it
 	DrainTimeout = 30 * time.Second       // for every node's balancer to stop choosing it, before it is stopped
 	// inFlight is for what a balancer has sent to a replica before it let go of it, and
@@ -76,10 +76,12 @@ type Node interface {
 // Config is what the tasks of a node run with.
 type Config struct {
 	Runtime  runtime.Runtime
-	DNS      *dns.Server
+	DNS      NameServer
 	Instance string          // prefix of the names of namespaces
 	HostAddr netip.Addr      // of this node, for host.shoal.internal
 	Search   func() []string // returns the node's search domains
+	// Probed waits until it is known which nodes this one reaches. It may be nil.
+	Probed func(context.Context) error
 	// Count reads a task's counters before its namespace is removed. It may be nil.
 	Count    func(spec.Task, time.Time)
 	Poll     time.Duration // between checks that programs still listen; 0: a second
@@ -109,10 +111,10 @@ type Tasks struct {
 	rt   runtime.Runtime
 
 	began   time.Time
-	ctx     context.Context    // of the tasks' name servers
+	ctx     context.Context    // of the tasks' sockets for Docker's API
 	work    context.Context    // of every runner; it ends with ctx, or before it by freeze
 	endWork context.CancelFunc // of work
-	wg      sync.WaitGroup     // name servers
+	wg      sync.WaitGroup     // servers of those sockets
 	busy    sync.WaitGroup     // runners
 
 	mu       sync.Mutex
@@ -128,7 +130,7 @@ func New(cfg Config) *Tasks {
 	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}, leased: map[string]bool{}}
 }
 
-// Begin connects the tasks to their node. Their runners and name servers end with ctx.
+// Begin connects the tasks to their node. Their runners and servers end with ctx.
 func (m *Tasks) Begin(ctx context.Context, node Node) {
 	m.node, m.ctx, m.began = node, ctx, time.Now()
 	m.work, m.endWork = context.WithCancel(ctx)

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -65,8 +66,10 @@ func newBench(t *testing.T, have ...runtime.Status) *bench {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &bench{t: t, cancel: cancel, said: map[string]string{}, have: map[string]*fakeTask{}, gates: map[string]chan struct{}{}, fails: map[string]error{}, hosts: map[string]bool{}}
 	log := slog.New(slog.DiscardHandler)
+	server := names.NewHost(dns.Config{Log: log}, nil)
+	t.Cleanup(server.Close)
 	b.Tasks = New(Config{Runtime: b, Instance: "shoal", Search: func() []string { return nil }, Log: log,
-		DNS: dns.NewServer(dns.Config{Upstreams: func() []netip.AddrPort { return nil }, Log: log})})
+		DNS: server})
 	b.Begin(ctx, b)
 	for _, s := range have {
 		b.have[s.ID] = &fakeTask{Status: s}
@@ -641,8 +644,11 @@ func TestStartOnRequest(t *testing.T) {
 				t.Fatalf("hosts file: %s", b.hostsFile("t1"))
 			}
 		}
-		if got := b.Endpoints(); got[0].TaskName != "t2" || b.runners["t1"].asker.Load().Netns != "shoal-task-t1" {
-			t.Errorf("%+v, asks from %s", got, b.runners["t1"].asker.Load().Netns)
+		b.Tasks.mu.Lock()
+		asker := b.runners["t1"].asker()
+		b.Tasks.mu.Unlock()
+		if got := b.Endpoints(); got[0].TaskName != "t2" || asker.Netns != "shoal-task-t1" {
+			t.Errorf("%+v, asks from %s", got, asker.Netns)
 		}
 	})
 }

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
 }
 
 type Network struct {
@@ -3813,6 +3813,7 @@ type Service struct {
 	ToComplete    int32                  `protobuf:"varint,16,opt,name=to_complete,json=toComplete,proto3" json:"to_complete,omitempty"`      // and how many there are
 	Revision      uint64                 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`                            // of what its tasks run, told by the leader: compare Task.revision
 	UpdatedMs     int64                  `protobuf:"varint,18,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`         // when its spec last changed; 0: never, or not known
+	MoreIngress   []string               `protobuf:"bytes,90,rep,name=more_ingress,json=moreIngress,proto3" json:"more_ingress,omitempty"`    // IDs of networks for the clients of an IP version that ingress lacks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3978,6 +3979,13 @@ func (x *Service) GetUpdatedMs() int64 {
 		return x.UpdatedMs
 	}
 	return 0
+}
+
+func (x *Service) GetMoreIngress() []string {
+	if x != nil {
+		return x.MoreIngress
+	}
+	return nil
 }
 
 // Cause says why something happened. Programs decide by it, because messages can change. It is also a detail of some
@@ -4726,6 +4734,75 @@ func (x *Task) GetDocker() string {
 	return ""
 }
 
+// CutOff says why a ready node gets replicas only if no other fits.
+type CutOff struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SinceMs       int64                  `protobuf:"varint,1,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	Cause         *Cause                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	Networks      []string               `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`  // IDs; none: all overlay networks
+	Doubtful      bool                   `protobuf:"varint,4,opt,name=doubtful,proto3" json:"doubtful,omitempty"` // the other end of a blocked path may be at fault instead
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CutOff) Reset() {
+	*x = CutOff{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CutOff) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CutOff) ProtoMessage() {}
+
+func (x *CutOff) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CutOff.ProtoReflect.Descriptor instead.
+func (*CutOff) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *CutOff) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
+func (x *CutOff) GetCause() *Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *CutOff) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *CutOff) GetDoubtful() bool {
+	if x != nil {
+		return x.Doubtful
+	}
+	return false
+}
+
 type NodeInfo struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4763,13 +4840,14 @@ type NodeInfo struct {
 	Unreached        []string               `protobuf:"bytes,43,rep,name=unreached,proto3" json:"unreached,omitempty"`                              // names of live nodes that it does not reach over VXLAN, or that do not reach it
 	Findings         []*Finding             `protobuf:"bytes,80,rep,name=findings,proto3" json:"findings,omitempty"`                                // about its tasks and published ports, the first few
 	VolumePlugins    []string               `protobuf:"bytes,81,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"` // names of those that answer on it
+	CutOff           *CutOff                `protobuf:"bytes,82,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`                      // absent unless other nodes can't reach its tasks
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4859,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4872,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5042,6 +5120,13 @@ func (x *NodeInfo) GetVolumePlugins() []string {
 	return nil
 }
 
+func (x *NodeInfo) GetCutOff() *CutOff {
+	if x != nil {
+		return x.CutOff
+	}
+	return nil
+}
+
 // Cluster is what is fixed at init.
 type Cluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5056,7 +5141,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5068,7 +5153,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5081,7 +5166,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Cluster) GetId() string {
@@ -5134,7 +5219,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5146,7 +5231,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5159,7 +5244,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -5212,7 +5297,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5224,7 +5309,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5237,7 +5322,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 type ShowClusterResponse struct {
@@ -5251,7 +5336,7 @@ type ShowClusterResponse struct {
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5263,7 +5348,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5276,7 +5361,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -5310,7 +5395,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5322,7 +5407,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5335,7 +5420,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -5360,7 +5445,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5372,7 +5457,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5385,7 +5470,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -5403,7 +5488,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5500,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5513,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -5487,7 +5572,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5499,7 +5584,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5512,7 +5597,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 // User is somebody who works from another machine (spec.User).
@@ -5533,7 +5618,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5545,7 +5630,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5558,7 +5643,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *User) GetId() string {
@@ -5637,7 +5722,7 @@ type UserKey struct {
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5734,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5747,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *UserKey) GetId() string {
@@ -5703,7 +5788,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5800,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5813,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -5755,7 +5840,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5767,7 +5852,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5780,7 +5865,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -5811,7 +5896,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5823,7 +5908,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5836,7 +5921,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -5891,7 +5976,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5903,7 +5988,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5916,7 +6001,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -5942,7 +6027,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6039,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6052,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -5986,7 +6071,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5998,7 +6083,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6011,7 +6096,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -6030,7 +6115,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6042,7 +6127,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6055,7 +6140,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -6073,7 +6158,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6085,7 +6170,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6098,7 +6183,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 type AcceptInvitationRequest struct {
@@ -6112,7 +6197,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6124,7 +6209,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6137,7 +6222,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -6170,7 +6255,7 @@ type RenewLoginRequest struct {
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6267,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6280,7 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
@@ -6218,7 +6303,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6230,7 +6315,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6243,7 +6328,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Login) GetUser() *User {
@@ -6282,7 +6367,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6294,7 +6379,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6307,7 +6392,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 type ShowLoginResponse struct {
@@ -6319,7 +6404,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6331,7 +6416,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6344,7 +6429,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -6362,7 +6447,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6374,7 +6459,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6387,7 +6472,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 type ShowPageTokenResponse struct {
@@ -6400,7 +6485,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6412,7 +6497,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6425,7 +6510,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -6451,7 +6536,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6548,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6561,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -6497,7 +6582,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6594,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6607,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -6560,7 +6645,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6572,7 +6657,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6585,7 +6670,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Actor) GetUser() string {
@@ -6644,7 +6729,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +6741,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +6754,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -6766,7 +6851,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6778,7 +6863,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6791,7 +6876,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -6817,7 +6902,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6829,7 +6914,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6842,7 +6927,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -6862,7 +6947,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6874,7 +6959,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6887,7 +6972,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -6912,7 +6997,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6924,7 +7009,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6937,7 +7022,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -6953,7 +7038,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6965,7 +7050,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6978,7 +7063,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -7021,7 +7106,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7033,7 +7118,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7046,7 +7131,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -7090,7 +7175,7 @@ type ImageRights struct {
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7102,7 +7187,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7115,7 +7200,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -7164,7 +7249,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +7261,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +7274,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -7289,7 +7374,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7301,7 +7386,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7314,7 +7399,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -7368,7 +7453,7 @@ type CreateNetworkRequest struct {
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7380,7 +7465,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7393,7 +7478,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -7510,7 +7595,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7522,7 +7607,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7535,7 +7620,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -7554,7 +7639,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7566,7 +7651,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7579,7 +7664,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -7598,7 +7683,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7610,7 +7695,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7623,7 +7708,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -7642,7 +7727,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7654,7 +7739,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7667,7 +7752,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -7685,7 +7770,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7697,7 +7782,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7710,7 +7795,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 // Address is a floating address.
@@ -7734,7 +7819,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7746,7 +7831,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7759,7 +7844,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Address) GetId() string {
@@ -7861,7 +7946,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7873,7 +7958,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7886,7 +7971,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -7945,7 +8030,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7957,7 +8042,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7970,7 +8055,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *AddressState) GetId() string {
@@ -8017,7 +8102,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8029,7 +8114,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8042,7 +8127,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -8061,7 +8146,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8073,7 +8158,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8086,7 +8171,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -8107,7 +8192,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8119,7 +8204,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8132,7 +8217,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -8165,7 +8250,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8177,7 +8262,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8190,7 +8275,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -8210,7 +8295,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8222,7 +8307,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8235,7 +8320,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -8261,7 +8346,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8358,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8371,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -8305,7 +8390,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8317,7 +8402,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8330,7 +8415,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -8349,7 +8434,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8361,7 +8446,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8374,7 +8459,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -8393,7 +8478,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8405,7 +8490,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8418,7 +8503,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -8436,7 +8521,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8448,7 +8533,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8461,7 +8546,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -8480,7 +8565,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8492,7 +8577,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8505,7 +8590,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -8567,7 +8652,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8579,7 +8664,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8592,7 +8677,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -8619,7 +8704,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8631,7 +8716,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8644,7 +8729,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -8671,7 +8756,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8683,7 +8768,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8696,7 +8781,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -8727,7 +8812,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8739,7 +8824,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8752,7 +8837,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -8805,7 +8890,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8817,7 +8902,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8830,7 +8915,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -8878,7 +8963,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8890,7 +8975,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8903,7 +8988,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -8936,7 +9021,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8948,7 +9033,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8961,7 +9046,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -9032,7 +9117,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9044,7 +9129,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9057,7 +9142,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -9083,7 +9168,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9095,7 +9180,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9108,7 +9193,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -9136,7 +9221,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9148,7 +9233,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9161,7 +9246,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -9229,7 +9314,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9241,7 +9326,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9254,7 +9339,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -9273,7 +9358,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9285,7 +9370,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9298,7 +9383,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -9317,7 +9402,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9329,7 +9414,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9342,7 +9427,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -9361,7 +9446,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9373,7 +9458,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9386,7 +9471,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -9404,7 +9489,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9416,7 +9501,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9429,7 +9514,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 type CreateTaskRequest struct {
@@ -9448,7 +9533,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9460,7 +9545,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9473,7 +9558,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -9541,7 +9626,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9553,7 +9638,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9566,7 +9651,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -9588,7 +9673,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9600,7 +9685,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9613,7 +9698,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -9653,7 +9738,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9665,7 +9750,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9678,7 +9763,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -9699,7 +9784,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9711,7 +9796,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9724,7 +9809,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -9756,7 +9841,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9768,7 +9853,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9781,7 +9866,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 type StartTaskRequest struct {
@@ -9797,7 +9882,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9809,7 +9894,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9822,7 +9907,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -9869,7 +9954,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9881,7 +9966,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9894,7 +9979,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -9914,7 +9999,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9926,7 +10011,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9939,7 +10024,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -9965,7 +10050,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9977,7 +10062,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9990,7 +10075,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -10014,7 +10099,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10026,7 +10111,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10039,7 +10124,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -10095,7 +10180,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10107,7 +10192,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10120,7 +10205,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -10154,7 +10239,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10166,7 +10251,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10179,7 +10264,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -10208,7 +10293,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10220,7 +10305,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10233,7 +10318,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -10273,7 +10358,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10285,7 +10370,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10298,7 +10383,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -10327,7 +10412,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10339,7 +10424,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10352,7 +10437,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -10473,7 +10558,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10485,7 +10570,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10498,7 +10583,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -10526,7 +10611,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10538,7 +10623,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10551,7 +10636,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -10584,7 +10669,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10596,7 +10681,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10609,7 +10694,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -10634,7 +10719,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10646,7 +10731,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10659,7 +10744,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Attached) GetId() string {
@@ -10713,7 +10798,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10725,7 +10810,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10738,7 +10823,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -10757,7 +10842,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10769,7 +10854,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10782,7 +10867,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -10801,7 +10886,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10813,7 +10898,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10826,7 +10911,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -10850,7 +10935,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10862,7 +10947,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10875,7 +10960,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -10929,7 +11014,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10941,7 +11026,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10954,7 +11039,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -10974,7 +11059,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10986,7 +11071,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10999,7 +11084,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -11024,7 +11109,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11036,7 +11121,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11049,7 +11134,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 type JoinNodeRequest struct {
@@ -11064,7 +11149,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11076,7 +11161,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11089,7 +11174,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -11134,7 +11219,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11146,7 +11231,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11159,7 +11244,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -11215,7 +11300,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11227,7 +11312,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11240,7 +11325,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -11268,7 +11353,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11280,7 +11365,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11293,7 +11378,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -11313,7 +11398,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11325,7 +11410,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11338,7 +11423,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -11366,7 +11451,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11378,7 +11463,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11391,7 +11476,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Lock) GetKey() string {
@@ -11418,7 +11503,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11430,7 +11515,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11443,7 +11528,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -11461,7 +11546,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11473,7 +11558,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11486,7 +11571,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 type ShowTokenRequest struct {
@@ -11498,7 +11583,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11510,7 +11595,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11523,7 +11608,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -11544,7 +11629,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11556,7 +11641,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11569,7 +11654,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -11602,7 +11687,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11614,7 +11699,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11627,7 +11712,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -11646,7 +11731,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11658,7 +11743,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11671,7 +11756,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -11689,7 +11774,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11701,7 +11786,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11714,7 +11799,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 type ShowCAResponse struct {
@@ -11730,7 +11815,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11742,7 +11827,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11755,7 +11840,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -11802,7 +11887,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11814,7 +11899,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11827,7 +11912,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -11846,7 +11931,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11858,7 +11943,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11871,7 +11956,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -11889,7 +11974,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11901,7 +11986,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11914,7 +11999,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 type RotateCAResponse struct {
@@ -11926,7 +12011,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11938,7 +12023,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11951,7 +12036,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -11970,7 +12055,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11982,7 +12067,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11995,7 +12080,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -12016,7 +12101,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12028,7 +12113,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12041,7 +12126,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -12074,7 +12159,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12086,7 +12171,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12099,7 +12184,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -12118,7 +12203,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12130,7 +12215,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12143,7 +12228,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -12165,7 +12250,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12177,7 +12262,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12190,7 +12275,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -12230,7 +12315,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12242,7 +12327,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12255,7 +12340,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -12278,7 +12363,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12290,7 +12375,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12303,7 +12388,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -12329,7 +12414,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12341,7 +12426,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12354,7 +12439,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -12374,7 +12459,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12386,7 +12471,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12399,7 +12484,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -12425,7 +12510,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12437,7 +12522,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12450,7 +12535,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -12470,7 +12555,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12482,7 +12567,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12495,7 +12580,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -12520,7 +12605,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12532,7 +12617,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12545,7 +12630,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 type TaskBlobsRequest struct {
@@ -12558,7 +12643,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12570,7 +12655,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12583,7 +12668,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -12609,7 +12694,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12621,7 +12706,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12634,7 +12719,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -12655,7 +12740,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12667,7 +12752,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12680,7 +12765,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -12714,7 +12799,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12726,7 +12811,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12739,7 +12824,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -12772,7 +12857,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12784,7 +12869,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12797,7 +12882,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -12860,7 +12945,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12872,7 +12957,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12885,7 +12970,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -12904,7 +12989,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12916,7 +13001,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12929,7 +13014,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -12951,7 +13036,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12963,7 +13048,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12976,7 +13061,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -13035,7 +13120,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13047,7 +13132,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13060,7 +13145,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -13188,7 +13273,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13200,7 +13285,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13213,7 +13298,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -13255,7 +13340,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13267,7 +13352,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13280,7 +13365,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -13352,13 +13437,16 @@ type ReportRequest struct {
 	CanaryCounts   map[string]*CanaryCounts `protobuf:"bytes,95,rep,name=canary_counts,json=canaryCounts,proto3" json:"canary_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // totals by the task's ID, for services with a canary; at most once a second
 	VolumePlugins  []string                 `protobuf:"bytes,61,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`                                                                        // see NodeInfo
 	Addresses      []*AddressState          `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	ListenAddr     string                   `protobuf:"bytes,71,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // see NodeInfo
+	DataPathAddr   string                   `protobuf:"bytes,72,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
+	Broken         []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"` // networks that the node can't carry; without an object: all
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13370,7 +13458,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13383,7 +13471,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -13624,6 +13712,27 @@ func (x *ReportRequest) GetAddresses() []*AddressState {
 	return nil
 }
 
+func (x *ReportRequest) GetListenAddr() string {
+	if x != nil {
+		return x.ListenAddr
+	}
+	return ""
+}
+
+func (x *ReportRequest) GetDataPathAddr() string {
+	if x != nil {
+		return x.DataPathAddr
+	}
+	return ""
+}
+
+func (x *ReportRequest) GetBroken() []*ReportRequest_Fault {
+	if x != nil {
+		return x.Broken
+	}
+	return nil
+}
+
 type HeldImage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // whole: host, repository, tag or digest
@@ -13636,7 +13745,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13648,7 +13757,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13661,7 +13770,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *HeldImage) GetName() string {
@@ -13702,7 +13811,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13714,7 +13823,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13727,7 +13836,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -13754,7 +13863,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13766,7 +13875,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13779,7 +13888,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -13805,7 +13914,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +13926,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13830,7 +13939,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -13857,7 +13966,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13869,7 +13978,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13882,7 +13991,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -13944,7 +14053,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13956,7 +14065,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13969,7 +14078,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -13995,7 +14104,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14007,7 +14116,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14020,7 +14129,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -14038,7 +14147,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14050,7 +14159,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14063,7 +14172,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 type ListImageNeedsResponse struct {
@@ -14075,7 +14184,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14087,7 +14196,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14100,7 +14209,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -14122,7 +14231,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14134,7 +14243,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14147,7 +14256,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -14186,7 +14295,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14198,7 +14307,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14211,7 +14320,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -14277,7 +14386,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14289,7 +14398,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14302,7 +14411,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -14413,7 +14522,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14425,7 +14534,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14438,7 +14547,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -14566,7 +14675,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14578,7 +14687,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14591,7 +14700,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -14653,7 +14762,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14665,7 +14774,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14678,7 +14787,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -14709,7 +14818,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14721,7 +14830,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14734,7 +14843,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -14792,7 +14901,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14804,7 +14913,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14817,7 +14926,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -14864,7 +14973,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14876,7 +14985,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14889,7 +14998,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -14915,7 +15024,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14927,7 +15036,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14940,7 +15049,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -15014,7 +15123,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15026,7 +15135,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15039,7 +15148,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -15100,7 +15209,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15112,7 +15221,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15125,7 +15234,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -15144,7 +15253,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15156,7 +15265,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15169,7 +15278,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -15188,7 +15297,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15200,7 +15309,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15213,7 +15322,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -15235,7 +15344,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15247,7 +15356,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15260,7 +15369,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -15292,7 +15401,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15304,7 +15413,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15317,7 +15426,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 type FlowsResponse struct {
@@ -15330,7 +15439,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15342,7 +15451,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15355,7 +15464,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -15388,7 +15497,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15400,7 +15509,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15413,7 +15522,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -15480,13 +15589,14 @@ type TraceRequest struct {
 	ByName   bool                   `protobuf:"varint,10,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"` // the task has to resolve a name first
 	// replica is the ID of a task. Then the node's proxy sends it to that task's dst_port, for a client at src.
 	Replica       string `protobuf:"bytes,11,opt,name=replica,proto3" json:"replica,omitempty"`
+	Resolve       string `protobuf:"bytes,90,opt,name=resolve,proto3" json:"resolve,omitempty"` // a name that the task looks up, instead of sending a packet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15498,7 +15608,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15511,7 +15621,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -15591,6 +15701,13 @@ func (x *TraceRequest) GetReplica() string {
 	return ""
 }
 
+func (x *TraceRequest) GetResolve() string {
+	if x != nil {
+		return x.Resolve
+	}
+	return ""
+}
+
 type ProbeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`            // ID of the other node
@@ -15601,7 +15718,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15613,7 +15730,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15626,7 +15743,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -15652,7 +15769,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15664,7 +15781,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15677,7 +15794,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -15701,7 +15818,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15713,7 +15830,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15726,7 +15843,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -15765,29 +15882,32 @@ func (x *TraceTunnel) GetDstMac() string {
 }
 
 type TraceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // name
-	Steps         []*TraceResponse_Step  `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
-	End           string                 `protobuf:"bytes,3,opt,name=end,proto3" json:"end,omitempty"`       // delivered, refused, dropped, tunnel (to another node), or left (by a device of the node)
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // why it was refused or dropped
-	Hint          string                 `protobuf:"bytes,5,opt,name=hint,proto3" json:"hint,omitempty"`     // what to do about it
-	Task          string                 `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`     // that it was delivered to; ID; empty: to the node itself
-	Tunnel        *TraceTunnel           `protobuf:"bytes,7,opt,name=tunnel,proto3" json:"tunnel,omitempty"`
-	Src           string                 `protobuf:"bytes,8,opt,name=src,proto3" json:"src,omitempty"` // as the packet is at the end
-	SrcPort       uint32                 `protobuf:"varint,9,opt,name=src_port,json=srcPort,proto3" json:"src_port,omitempty"`
-	Dst           string                 `protobuf:"bytes,10,opt,name=dst,proto3" json:"dst,omitempty"`
-	DstPort       uint32                 `protobuf:"varint,11,opt,name=dst_port,json=dstPort,proto3" json:"dst_port,omitempty"`
-	Choices       uint32                 `protobuf:"varint,12,opt,name=choices,proto3" json:"choices,omitempty"`                   // backends of the load balancer that it passed; 0: none
-	Doubts        []string               `protobuf:"bytes,13,rep,name=doubts,proto3" json:"doubts,omitempty"`                      // rules that may drop it, which can't be told
-	BySource      bool                   `protobuf:"varint,14,opt,name=by_source,json=bySource,proto3" json:"by_source,omitempty"` // the chain that dropped it has read its source address, so others may pass
-	Cause         *Cause                 `protobuf:"bytes,15,opt,name=cause,proto3" json:"cause,omitempty"`                        // of the reason
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Node     string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // name
+	Steps    []*TraceResponse_Step  `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
+	End      string                 `protobuf:"bytes,3,opt,name=end,proto3" json:"end,omitempty"`       // delivered, refused, dropped, tunnel (to another node), or left (by a device of the node)
+	Reason   string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // why it was refused or dropped
+	Hint     string                 `protobuf:"bytes,5,opt,name=hint,proto3" json:"hint,omitempty"`     // what to do about it
+	Task     string                 `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`     // that it was delivered to; ID; empty: to the node itself
+	Tunnel   *TraceTunnel           `protobuf:"bytes,7,opt,name=tunnel,proto3" json:"tunnel,omitempty"`
+	Src      string                 `protobuf:"bytes,8,opt,name=src,proto3" json:"src,omitempty"` // as the packet is at the end
+	SrcPort  uint32                 `protobuf:"varint,9,opt,name=src_port,json=srcPort,proto3" json:"src_port,omitempty"`
+	Dst      string                 `protobuf:"bytes,10,opt,name=dst,proto3" json:"dst,omitempty"`
+	DstPort  uint32                 `protobuf:"varint,11,opt,name=dst_port,json=dstPort,proto3" json:"dst_port,omitempty"`
+	Choices  uint32                 `protobuf:"varint,12,opt,name=choices,proto3" json:"choices,omitempty"`                   // backends of the load balancer that it passed; 0: none
+	Doubts   []string               `protobuf:"bytes,13,rep,name=doubts,proto3" json:"doubts,omitempty"`                      // rules that may drop it, which can't be told
+	BySource bool                   `protobuf:"varint,14,opt,name=by_source,json=bySource,proto3" json:"by_source,omitempty"` // the chain that dropped it has read its source address, so others may pass
+	Cause    *Cause                 `protobuf:"bytes,15,opt,name=cause,proto3" json:"cause,omitempty"`                        // of the reason
+	// Of a request with resolve: that the name server has answered, and its addresses.
+	Resolved      bool     `protobuf:"varint,90,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	Addrs         []string `protobuf:"bytes,91,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15799,7 +15919,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15812,7 +15932,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -15920,6 +16040,20 @@ func (x *TraceResponse) GetCause() *Cause {
 	return nil
 }
 
+func (x *TraceResponse) GetResolved() bool {
+	if x != nil {
+		return x.Resolved
+	}
+	return false
+}
+
+func (x *TraceResponse) GetAddrs() []string {
+	if x != nil {
+		return x.Addrs
+	}
+	return nil
+}
+
 type TasksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -15928,7 +16062,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15940,7 +16074,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15953,7 +16087,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 type TasksResponse struct {
@@ -15965,7 +16099,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15977,7 +16111,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15990,7 +16124,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -16010,7 +16144,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16022,7 +16156,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16035,7 +16169,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -16063,7 +16197,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16075,7 +16209,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16088,7 +16222,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -16140,7 +16274,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16152,7 +16286,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16165,7 +16299,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -16289,7 +16423,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16301,7 +16435,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16314,7 +16448,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -16332,7 +16466,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16344,7 +16478,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16357,7 +16491,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 type RegistryLoginRequest struct {
@@ -16369,7 +16503,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16381,7 +16515,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16394,7 +16528,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -16412,7 +16546,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16424,7 +16558,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16437,7 +16571,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 type VolumeKeepRequest struct {
@@ -16449,7 +16583,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16461,7 +16595,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16474,7 +16608,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -16492,7 +16626,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16504,7 +16638,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16517,7 +16651,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 type StatsRequest struct {
@@ -16530,7 +16664,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16542,7 +16676,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16555,7 +16689,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -16584,7 +16718,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16596,7 +16730,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16609,7 +16743,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -16649,7 +16783,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16661,7 +16795,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16674,7 +16808,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -16695,7 +16829,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16707,7 +16841,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16720,7 +16854,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -16760,7 +16894,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16772,7 +16906,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16785,7 +16919,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -16884,7 +17018,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16896,7 +17030,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16909,7 +17043,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -16934,7 +17068,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16946,7 +17080,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16959,7 +17093,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 type ExecResponse struct {
@@ -16976,7 +17110,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16988,7 +17122,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17001,7 +17135,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -17073,7 +17207,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17085,7 +17219,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17098,7 +17232,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -17151,7 +17285,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17163,7 +17297,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17176,7 +17310,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -17240,7 +17374,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17252,7 +17386,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17265,7 +17399,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *CopySource) GetPath() string {
@@ -17303,7 +17437,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17315,7 +17449,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17328,7 +17462,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -17403,7 +17537,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17415,7 +17549,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17428,7 +17562,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -17522,7 +17656,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17534,7 +17668,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17547,7 +17681,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -17589,7 +17723,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17601,7 +17735,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17614,7 +17748,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -17642,7 +17776,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17654,7 +17788,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17667,7 +17801,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -17699,7 +17833,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17711,7 +17845,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17724,7 +17858,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 type PauseRequest struct {
@@ -17737,7 +17871,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17749,7 +17883,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17762,7 +17896,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -17787,7 +17921,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17799,7 +17933,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17812,7 +17946,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 type LimitRequest struct {
@@ -17825,7 +17959,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17837,7 +17971,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17850,7 +17984,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -17875,7 +18009,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17887,7 +18021,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17900,7 +18034,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 type ChangesRequest struct {
@@ -17912,7 +18046,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17924,7 +18058,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17937,7 +18071,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -17956,7 +18090,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17968,7 +18102,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17981,7 +18115,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -18000,7 +18134,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18012,7 +18146,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18025,7 +18159,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -18044,7 +18178,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18056,7 +18190,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18069,7 +18203,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -18093,7 +18227,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18105,7 +18239,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18118,7 +18252,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -18172,7 +18306,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18184,7 +18318,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18197,7 +18331,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -18217,7 +18351,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18229,7 +18363,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18242,7 +18376,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -18268,7 +18402,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18280,7 +18414,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18293,7 +18427,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -18312,7 +18446,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18324,7 +18458,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18337,7 +18471,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -18356,7 +18490,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18368,7 +18502,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18381,7 +18515,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -18399,7 +18533,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18411,7 +18545,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18424,7 +18558,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 type SaveSnapshotResponse struct {
@@ -18436,7 +18570,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18448,7 +18582,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18461,7 +18595,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -18488,7 +18622,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18500,7 +18634,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18513,7 +18647,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *Image) GetName() string {
@@ -18587,7 +18721,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18599,7 +18733,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18612,7 +18746,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 type ImageListResponse struct {
@@ -18625,7 +18759,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18637,7 +18771,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18650,7 +18784,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -18678,7 +18812,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18690,7 +18824,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18703,7 +18837,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -18740,7 +18874,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18752,7 +18886,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18765,7 +18899,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -18816,7 +18950,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18828,7 +18962,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18841,7 +18975,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -18882,7 +19016,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18894,7 +19028,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18907,7 +19041,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -18935,7 +19069,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18947,7 +19081,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18960,7 +19094,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -18994,7 +19128,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19006,7 +19140,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19019,7 +19153,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -19050,7 +19184,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19062,7 +19196,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19075,7 +19209,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -19117,7 +19251,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19129,7 +19263,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19142,7 +19276,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -19176,7 +19310,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19188,7 +19322,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19201,7 +19335,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -19230,7 +19364,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19242,7 +19376,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19255,7 +19389,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -19295,7 +19429,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19307,7 +19441,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19320,7 +19454,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -19340,7 +19474,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19352,7 +19486,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19365,7 +19499,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -19392,7 +19526,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19404,7 +19538,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19417,7 +19551,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -19443,7 +19577,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19455,7 +19589,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19468,7 +19602,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -19489,7 +19623,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19501,7 +19635,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19514,7 +19648,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -19539,7 +19673,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19551,7 +19685,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19564,7 +19698,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 type ImageSaveRequest struct {
@@ -19576,7 +19710,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19588,7 +19722,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19601,7 +19735,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -19620,7 +19754,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19632,7 +19766,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19645,7 +19779,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -19667,7 +19801,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19679,7 +19813,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19692,7 +19826,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -19736,7 +19870,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19748,7 +19882,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19761,7 +19895,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -19810,7 +19944,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19822,7 +19956,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19835,7 +19969,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -19877,7 +20011,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19889,7 +20023,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19902,7 +20036,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *Volume) GetName() string {
@@ -19985,7 +20119,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19997,7 +20131,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20010,7 +20144,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -20040,7 +20174,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20052,7 +20186,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20065,7 +20199,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -20115,7 +20249,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20127,7 +20261,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20140,7 +20274,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -20180,7 +20314,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20192,7 +20326,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20205,7 +20339,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -20225,7 +20359,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20237,7 +20371,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20250,7 +20384,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -20275,7 +20409,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20287,7 +20421,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20300,7 +20434,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 type VolumeExportRequest struct {
@@ -20313,7 +20447,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20325,7 +20459,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20338,7 +20472,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -20367,7 +20501,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20379,7 +20513,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20392,7 +20526,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -20433,7 +20567,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20445,7 +20579,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20458,7 +20592,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -20483,7 +20617,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20495,7 +20629,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20508,7 +20642,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 type VolumeReadRequest struct {
@@ -20524,7 +20658,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20536,7 +20670,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20549,7 +20683,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -20597,7 +20731,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20609,7 +20743,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20622,7 +20756,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -20651,7 +20785,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20663,7 +20797,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20676,7 +20810,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -20710,7 +20844,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20722,7 +20856,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20735,7 +20869,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -20753,7 +20887,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20765,7 +20899,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20778,7 +20912,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 type InfoRequest struct {
@@ -20789,7 +20923,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20801,7 +20935,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20814,7 +20948,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 type InfoResponse struct {
@@ -20853,7 +20987,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20865,7 +20999,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20878,7 +21012,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -21084,7 +21218,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21096,7 +21230,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21109,7 +21243,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *Machine) GetSystem() string {
@@ -21168,7 +21302,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21180,7 +21314,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21193,7 +21327,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -21288,7 +21422,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21300,7 +21434,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21313,7 +21447,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -21374,13 +21508,15 @@ type JoinRequest struct {
 	ListenAddr    string                 `protobuf:"bytes,20,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // as in InitRequest
 	DataPathAddr  string                 `protobuf:"bytes,21,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
 	ControlPort   int32                  `protobuf:"varint,22,opt,name=control_port,json=controlPort,proto3" json:"control_port,omitempty"`
+	// The node is in the cluster already, and only looks for its managers at remote, which may be any node.
+	Rejoin        bool `protobuf:"varint,23,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21392,7 +21528,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21405,7 +21541,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -21457,6 +21593,13 @@ func (x *JoinRequest) GetControlPort() int32 {
 	return 0
 }
 
+func (x *JoinRequest) GetRejoin() bool {
+	if x != nil {
+		return x.Rejoin
+	}
+	return false
+}
+
 type JoinResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -21467,7 +21610,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21479,7 +21622,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21492,7 +21635,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -21518,7 +21661,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21530,7 +21673,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21543,7 +21686,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -21561,7 +21704,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21573,7 +21716,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21586,7 +21729,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 type DoctorRequest struct {
@@ -21597,7 +21740,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21609,7 +21752,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21622,7 +21765,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 type DoctorResponse struct {
@@ -21635,7 +21778,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21647,7 +21790,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21660,7 +21803,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -21688,7 +21831,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21700,7 +21843,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21748,7 +21891,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21760,7 +21903,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21807,7 +21950,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21819,7 +21962,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21832,7 +21975,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -21861,7 +22004,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21873,7 +22016,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21886,7 +22029,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -21928,7 +22071,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21940,7 +22083,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21953,7 +22096,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -21987,7 +22130,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21999,7 +22142,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22012,7 +22155,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -22040,7 +22183,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22052,7 +22195,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22065,7 +22208,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193, 4}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194, 4}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -22105,7 +22248,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22117,7 +22260,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22130,7 +22273,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -22195,7 +22338,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22207,7 +22350,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22220,7 +22363,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -22267,7 +22410,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22279,7 +22422,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22292,7 +22435,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -22344,7 +22487,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22356,7 +22499,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22369,7 +22512,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -22418,7 +22561,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22430,7 +22573,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22443,7 +22586,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -22473,7 +22616,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22485,7 +22628,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22498,7 +22641,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -22544,7 +22687,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22556,7 +22699,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22569,7 +22712,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -22636,7 +22779,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22648,7 +22791,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22661,7 +22804,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -22713,7 +22856,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22725,7 +22868,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22738,7 +22881,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -22795,7 +22938,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22807,7 +22950,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22820,7 +22963,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -22878,7 +23021,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22890,7 +23033,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22903,7 +23046,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -23046,7 +23189,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23058,7 +23201,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23071,7 +23214,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -23115,7 +23258,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23127,7 +23270,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23140,7 +23283,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -23189,7 +23332,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23201,7 +23344,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23214,7 +23357,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -23251,7 +23394,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23263,7 +23406,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23276,7 +23419,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -23337,7 +23480,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23349,7 +23492,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23362,7 +23505,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -23480,7 +23623,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23492,7 +23635,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23505,7 +23648,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -23536,7 +23679,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23548,7 +23691,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23561,7 +23704,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -23616,7 +23759,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23628,7 +23771,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23641,7 +23784,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -23663,15 +23806,16 @@ type DoctorResponse_Check struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"` // ok, warn, error
 	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	Hint          string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`   // what to do
-	Cause         *Cause                 `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"` // of a warning or an error
+	Hint          string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`        // what to do
+	Cause         *Cause                 `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`      // of a warning or an error
+	Follows       int32                  `protobuf:"varint,6,opt,name=follows,proto3" json:"follows,omitempty"` // the place in checks, from 1, of the finding that explains this one; 0: none does
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23683,7 +23827,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23696,7 +23840,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -23734,6 +23878,13 @@ func (x *DoctorResponse_Check) GetCause() *Cause {
 	return nil
 }
 
+func (x *DoctorResponse_Check) GetFollows() int32 {
+	if x != nil {
+		return x.Follows
+	}
+	return 0
+}
+
 type DoctorResponse_Object struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reconciler    string                 `protobuf:"bytes,1,opt,name=reconciler,proto3" json:"reconciler,omitempty"`
@@ -23749,7 +23900,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23761,7 +23912,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23774,7 +23925,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -24227,7 +24378,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\x8d\x05\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xb0\x05\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -24251,7 +24402,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"toComplete\x12\x1a\n" +
 	"\brevision\x18\x11 \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
-	"updated_ms\x18\x12 \x01(\x03R\tupdatedMs\"\x83\x01\n" +
+	"updated_ms\x18\x12 \x01(\x03R\tupdatedMs\x12!\n" +
+	"\fmore_ingress\x18Z \x03(\tR\vmoreIngress\"\x83\x01\n" +
 	"\x05Cause\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12-\n" +
 	"\x04args\x18\x02 \x03(\v2\x19.shoal.v1.Cause.ArgsEntryR\x04args\x1a7\n" +
@@ -24330,7 +24482,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vvolume_note\x18\x15 \x01(\tR\n" +
 	"volumeNote\x12+\n" +
 	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\x12\x16\n" +
-	"\x06docker\x18\x17 \x01(\tR\x06docker\"\x83\n" +
+	"\x06docker\x18\x17 \x01(\tR\x06docker\"\x82\x01\n" +
+	"\x06CutOff\x12\x19\n" +
+	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
+	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
+	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12\x1a\n" +
+	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xae\n" +
 	"\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -24374,7 +24531,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0fencryption_keys\x18H \x03(\v2\x17.shoal.v1.EncryptionKeyR\x0eencryptionKeys\x12\x1c\n" +
 	"\tunreached\x18+ \x03(\tR\tunreached\x12-\n" +
 	"\bfindings\x18P \x03(\v2\x11.shoal.v1.FindingR\bfindings\x12%\n" +
-	"\x0evolume_plugins\x18Q \x03(\tR\rvolumePlugins\x1a9\n" +
+	"\x0evolume_plugins\x18Q \x03(\tR\rvolumePlugins\x12)\n" +
+	"\acut_off\x18R \x01(\v2\x10.shoal.v1.CutOffR\x06cutOff\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
@@ -24982,7 +25140,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xb8\r\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xb6\x0e\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -25026,7 +25184,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bfindings\x18< \x03(\v2%.shoal.v1.ReportRequest.FindingsEntryR\bfindings\x12N\n" +
 	"\rcanary_counts\x18_ \x03(\v2).shoal.v1.ReportRequest.CanaryCountsEntryR\fcanaryCounts\x12%\n" +
 	"\x0evolume_plugins\x18= \x03(\tR\rvolumePlugins\x124\n" +
-	"\taddresses\x18F \x03(\v2\x16.shoal.v1.AddressStateR\taddresses\x1aN\n" +
+	"\taddresses\x18F \x03(\v2\x16.shoal.v1.AddressStateR\taddresses\x12\x1f\n" +
+	"\vlisten_addr\x18G \x01(\tR\n" +
+	"listenAddr\x12$\n" +
+	"\x0edata_path_addr\x18H \x01(\tR\fdataPathAddr\x125\n" +
+	"\x06broken\x18I \x03(\v2\x1d.shoal.v1.ReportRequest.FaultR\x06broken\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
@@ -25237,7 +25399,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1a\n" +
 	"\bprotocol\x18\x05 \x01(\tR\bprotocol\x12 \n" +
 	"\vconnections\x18\x06 \x01(\x04R\vconnections\x12\x18\n" +
-	"\arefused\x18\a \x01(\x04R\arefused\"\xa8\x02\n" +
+	"\arefused\x18\a \x01(\x04R\arefused\"\xc2\x02\n" +
 	"\fTraceRequest\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12-\n" +
 	"\x06tunnel\x18\x02 \x01(\v2\x15.shoal.v1.TraceTunnelR\x06tunnel\x12\x18\n" +
@@ -25250,7 +25412,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04pick\x18\t \x01(\rR\x04pick\x12\x17\n" +
 	"\aby_name\x18\n" +
 	" \x01(\bR\x06byName\x12\x18\n" +
-	"\areplica\x18\v \x01(\tR\areplica\"@\n" +
+	"\areplica\x18\v \x01(\tR\areplica\x12\x18\n" +
+	"\aresolve\x18Z \x01(\tR\aresolve\"@\n" +
 	"\fProbeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
 	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"<\n" +
@@ -25261,7 +25424,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x10\n" +
 	"\x03vni\x18\x03 \x01(\rR\x03vni\x12\x17\n" +
 	"\asrc_mac\x18\x04 \x01(\tR\x06srcMac\x12\x17\n" +
-	"\adst_mac\x18\x05 \x01(\tR\x06dstMac\"\xb2\x04\n" +
+	"\adst_mac\x18\x05 \x01(\tR\x06dstMac\"\xe4\x04\n" +
 	"\rTraceResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x122\n" +
 	"\x05steps\x18\x02 \x03(\v2\x1c.shoal.v1.TraceResponse.StepR\x05steps\x12\x10\n" +
@@ -25278,7 +25441,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\achoices\x18\f \x01(\rR\achoices\x12\x16\n" +
 	"\x06doubts\x18\r \x03(\tR\x06doubts\x12\x1b\n" +
 	"\tby_source\x18\x0e \x01(\bR\bbySource\x12%\n" +
-	"\x05cause\x18\x0f \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x1a\x87\x01\n" +
+	"\x05cause\x18\x0f \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
+	"\bresolved\x18Z \x01(\bR\bresolved\x12\x14\n" +
+	"\x05addrs\x18[ \x03(\tR\x05addrs\x1a\x87\x01\n" +
 	"\x04Step\x12\x14\n" +
 	"\x05where\x18\x01 \x01(\tR\x05where\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x12\n" +
@@ -25764,7 +25929,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"unlock_key\x18\x05 \x01(\tR\tunlockKey\x12&\n" +
 	"\x04lost\x18\x06 \x03(\v2\x12.shoal.v1.NodeInfoR\x04lost\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\"\xe0\x01\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\"\xf8\x01\n" +
 	"\vJoinRequest\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\tR\x06remote\x12%\n" +
 	"\x0eadvertise_addr\x18\x02 \x01(\tR\radvertiseAddr\x12\x12\n" +
@@ -25773,23 +25938,25 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vlisten_addr\x18\x14 \x01(\tR\n" +
 	"listenAddr\x12$\n" +
 	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12!\n" +
-	"\fcontrol_port\x18\x16 \x01(\x05R\vcontrolPort\"P\n" +
+	"\fcontrol_port\x18\x16 \x01(\x05R\vcontrolPort\x12\x16\n" +
+	"\x06rejoin\x18\x17 \x01(\bR\x06rejoin\"P\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\"$\n" +
 	"\fLeaveRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"\x0f\n" +
 	"\rLeaveResponse\"\x0f\n" +
-	"\rDoctorRequest\"\xbe\x03\n" +
+	"\rDoctorRequest\"\xd8\x03\n" +
 	"\x0eDoctorResponse\x126\n" +
 	"\x06checks\x18\x01 \x03(\v2\x1e.shoal.v1.DoctorResponse.CheckR\x06checks\x129\n" +
-	"\aobjects\x18\x02 \x03(\v2\x1f.shoal.v1.DoctorResponse.ObjectR\aobjects\x1a\x88\x01\n" +
+	"\aobjects\x18\x02 \x03(\v2\x1f.shoal.v1.DoctorResponse.ObjectR\aobjects\x1a\xa2\x01\n" +
 	"\x05Check\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x12\n" +
 	"\x04hint\x18\x04 \x01(\tR\x04hint\x12%\n" +
-	"\x05cause\x18\x05 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x1a\xad\x01\n" +
+	"\x05cause\x18\x05 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x18\n" +
+	"\afollows\x18\x06 \x01(\x05R\afollows\x1a\xad\x01\n" +
 	"\x06Object\x12\x1e\n" +
 	"\n" +
 	"reconciler\x18\x01 \x01(\tR\n" +
@@ -25971,7 +26138,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 380)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 381)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -26025,342 +26192,343 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*TaskStatus)(nil),                        // 49: shoal.v1.TaskStatus
 	(*Stopping)(nil),                          // 50: shoal.v1.Stopping
 	(*Task)(nil),                              // 51: shoal.v1.Task
-	(*NodeInfo)(nil),                          // 52: shoal.v1.NodeInfo
-	(*Cluster)(nil),                           // 53: shoal.v1.Cluster
-	(*ClusterSettings)(nil),                   // 54: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),                // 55: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),               // 56: shoal.v1.ShowClusterResponse
-	(*UpdateClusterRequest)(nil),              // 57: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),             // 58: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),              // 59: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),             // 60: shoal.v1.ChangeOwnTaskResponse
-	(*User)(nil),                              // 61: shoal.v1.User
-	(*UserKey)(nil),                           // 62: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 63: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 64: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 65: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 66: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 67: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 68: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 69: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 70: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 71: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 72: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 73: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 74: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 75: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 76: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 77: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 78: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 79: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 80: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 81: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 82: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 83: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 84: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 85: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 86: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 87: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 88: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 89: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 90: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 91: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 92: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 93: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 94: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 95: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 96: shoal.v1.RemoveNetworkResponse
-	(*Address)(nil),                           // 97: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 98: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 99: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 100: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 101: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 102: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 103: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 104: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 105: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 106: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 107: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 108: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 109: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 110: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 111: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 112: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 113: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 114: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 115: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 116: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 117: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 118: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 119: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 120: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 121: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 122: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 123: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 124: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 125: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 126: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 127: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 128: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 129: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 130: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 131: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 132: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 133: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 134: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 135: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 136: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 137: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 138: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 139: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 140: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 141: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 142: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 143: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 144: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 145: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 146: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 147: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 148: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 149: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 150: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 151: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 152: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 153: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 154: shoal.v1.JoinNodeResponse
-	(*Certificate)(nil),                       // 155: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 156: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 157: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 158: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 159: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 160: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 161: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 162: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 163: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 164: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 165: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 166: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 167: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 168: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 169: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 170: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 171: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 172: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 173: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 174: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 175: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 176: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 177: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 178: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 179: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 180: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 181: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 182: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 183: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 184: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 185: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 186: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 187: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 188: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 189: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 190: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 191: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 192: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 193: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 194: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 195: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 196: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 197: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 198: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 199: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 200: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 201: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 202: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 203: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 204: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 205: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 206: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 207: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 208: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 209: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 210: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 211: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 212: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 213: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 214: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 215: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 216: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 217: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 218: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 219: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 220: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 221: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 222: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 223: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 224: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 225: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 226: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 227: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 228: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 229: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 230: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 231: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 232: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 233: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 234: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 235: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 236: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 237: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 238: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 239: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 240: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 241: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 242: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 243: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 244: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 245: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 246: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 247: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 248: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 249: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 250: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 251: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 252: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 253: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 254: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 255: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 256: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 257: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 258: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 259: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 260: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 261: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 262: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 263: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 264: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 265: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 266: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 267: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 268: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 269: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 270: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 271: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 272: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 273: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 274: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 275: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 276: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 277: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 278: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 279: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 280: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 281: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 282: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 283: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 284: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 285: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 286: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 287: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 288: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 289: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 290: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 291: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 292: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 293: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 294: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 295: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 296: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 297: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 298: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 299: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 300: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 301: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 302: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 303: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 304: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 305: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 306: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 307: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 308: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 309: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 310: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 311: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 312: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 313: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 314: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 315: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 316: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 317: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 318: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 319: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 320: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 321: shoal.v1.DoctorResponse
-	nil,                                       // 322: shoal.v1.Network.LabelsEntry
-	nil,                                       // 323: shoal.v1.Network.OptionsEntry
-	nil,                                       // 324: shoal.v1.Network.ReservedEntry
-	nil,                                       // 325: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 326: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 327: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 328: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 329: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 330: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 331: shoal.v1.ProxyCertificatesResponse.Host
-	(*ProxyChallengesResponse_Challenge)(nil), // 332: shoal.v1.ProxyChallengesResponse.Challenge
-	nil,                                 // 333: shoal.v1.Cause.ArgsEntry
-	nil,                                 // 334: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 335: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 336: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 337: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 338: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 339: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),      // 340: shoal.v1.AddressStatus.Obstacle
-	nil,                                 // 341: shoal.v1.Event.AttributesEntry
-	nil,                                 // 342: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 343: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 344: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 345: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 346: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 347: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 348: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 349: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 350: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                 // 351: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),         // 352: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 353: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),  // 354: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil), // 355: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 356: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),   // 357: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),   // 358: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 359: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 360: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 361: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 362: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 363: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 364: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 365: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),       // 366: shoal.v1.StatsResponse.Machine
-	(*KernelResponse_Backend)(nil),      // 367: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 368: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 369: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 370: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 371: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 372: shoal.v1.ChangesResponse.Change
-	nil,                                 // 373: shoal.v1.Image.LabelsEntry
-	nil,                                 // 374: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 375: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 376: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 377: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 378: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 379: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 380: shoal.v1.DoctorResponse.Object
+	(*CutOff)(nil),                            // 52: shoal.v1.CutOff
+	(*NodeInfo)(nil),                          // 53: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 54: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 55: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 56: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 57: shoal.v1.ShowClusterResponse
+	(*UpdateClusterRequest)(nil),              // 58: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 59: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 60: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 61: shoal.v1.ChangeOwnTaskResponse
+	(*User)(nil),                              // 62: shoal.v1.User
+	(*UserKey)(nil),                           // 63: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 64: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 65: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 66: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 67: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 68: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 69: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 70: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 71: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 72: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 73: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 74: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 75: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 76: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 77: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 78: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 79: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 80: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 81: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 82: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 83: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 84: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 85: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 86: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 87: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 88: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 89: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 90: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 91: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 92: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 93: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 94: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 95: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 96: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 97: shoal.v1.RemoveNetworkResponse
+	(*Address)(nil),                           // 98: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 99: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 100: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 101: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 102: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 103: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 104: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 105: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 106: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 107: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 108: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 109: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 110: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 111: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 112: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 113: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 114: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 115: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 116: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 117: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 118: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 119: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 120: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 121: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 122: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 123: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 124: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 125: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 126: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 127: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 128: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 129: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 130: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 131: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 132: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 133: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 134: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 135: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 136: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 137: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 138: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 139: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 140: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 141: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 142: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 143: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 144: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 145: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 146: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 147: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 148: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 149: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 150: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 151: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 152: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 153: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 154: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 155: shoal.v1.JoinNodeResponse
+	(*Certificate)(nil),                       // 156: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 157: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 158: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 159: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 160: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 161: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 162: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 163: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 164: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 165: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 166: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 167: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 168: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 169: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 170: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 171: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 172: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 173: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 174: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 175: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 176: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 177: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 178: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 179: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 180: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 181: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 182: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 183: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 184: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 185: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 186: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 187: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 188: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 189: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 190: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 191: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 192: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 193: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 194: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 195: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 196: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 197: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 198: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 199: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 200: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 201: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 202: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 203: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 204: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 205: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 206: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 207: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 208: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 209: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 210: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 211: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 212: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 213: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 214: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 215: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 216: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 217: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 218: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 219: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 220: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 221: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 222: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 223: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 224: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 225: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 226: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 227: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 228: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 229: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 230: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 231: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 232: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 233: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 234: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 235: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 236: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 237: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 238: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 239: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 240: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 241: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 242: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 243: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 244: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 245: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 246: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 247: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 248: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 249: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 250: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 251: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 252: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 253: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 254: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 255: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 256: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 257: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 258: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 259: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 260: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 261: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 262: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 263: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 264: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 265: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 266: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 267: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 268: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 269: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 270: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 271: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 272: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 273: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 274: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 275: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 276: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 277: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 278: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 279: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 280: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 281: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 282: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 283: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 284: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 285: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 286: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 287: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 288: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 289: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 290: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 291: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 292: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 293: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 294: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 295: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 296: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 297: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 298: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 299: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 300: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 301: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 302: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 303: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 304: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 305: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 306: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 307: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 308: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 309: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 310: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 311: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 312: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 313: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 314: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 315: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 316: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 317: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 318: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 319: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 320: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 321: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 322: shoal.v1.DoctorResponse
+	nil,                                       // 323: shoal.v1.Network.LabelsEntry
+	nil,                                       // 324: shoal.v1.Network.OptionsEntry
+	nil,                                       // 325: shoal.v1.Network.ReservedEntry
+	nil,                                       // 326: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 327: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 328: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 329: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 330: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 331: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 332: shoal.v1.ProxyCertificatesResponse.Host
+	(*ProxyChallengesResponse_Challenge)(nil), // 333: shoal.v1.ProxyChallengesResponse.Challenge
+	nil,                                 // 334: shoal.v1.Cause.ArgsEntry
+	nil,                                 // 335: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                 // 336: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                 // 337: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                 // 338: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                 // 339: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                 // 340: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),      // 341: shoal.v1.AddressStatus.Obstacle
+	nil,                                 // 342: shoal.v1.Event.AttributesEntry
+	nil,                                 // 343: shoal.v1.Attached.LabelsEntry
+	nil,                                 // 344: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),         // 345: shoal.v1.ShowCAResponse.Root
+	nil,                                 // 346: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil), // 347: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),   // 348: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                 // 349: shoal.v1.ReportRequest.TasksEntry
+	nil,                                 // 350: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                 // 351: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                 // 352: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),         // 353: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil), // 354: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),  // 355: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil), // 356: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),     // 357: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),   // 358: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),   // 359: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),     // 360: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),    // 361: shoal.v1.RouteStatsResponse.Route
+	nil,                                 // 362: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),          // 363: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),             // 364: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),          // 365: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),          // 366: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),       // 367: shoal.v1.StatsResponse.Machine
+	(*KernelResponse_Backend)(nil),      // 368: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),       // 369: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),           // 370: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),          // 371: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),           // 372: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),      // 373: shoal.v1.ChangesResponse.Change
+	nil,                                 // 374: shoal.v1.Image.LabelsEntry
+	nil,                                 // 375: shoal.v1.Volume.LabelsEntry
+	nil,                                 // 376: shoal.v1.Volume.OptionsEntry
+	nil,                                 // 377: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                 // 378: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                 // 379: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),        // 380: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),       // 381: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	322, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	323, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	324, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	323, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	324, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	325, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
 	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	325, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	326, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -26368,12 +26536,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	326, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	327, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	327, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	328, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	329, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	330, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	328, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	329, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	330, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	331, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -26388,8 +26556,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	20,  // 29: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	19,  // 30: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	20,  // 31: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	331, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	332, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	332, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	333, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	17,  // 34: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	40,  // 35: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	40,  // 36: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -26401,7 +26569,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	17,  // 42: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
 	42,  // 43: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
 	39,  // 44: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	333, // 45: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	334, // 45: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	45,  // 46: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	45,  // 47: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	8,   // 48: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
@@ -26411,485 +26579,488 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	47,  // 52: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
 	50,  // 53: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	46,  // 54: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	334, // 55: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	335, // 56: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	2,   // 57: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	46,  // 58: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	53,  // 59: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	54,  // 60: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	54,  // 61: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	130, // 62: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	132, // 63: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	62,  // 64: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	61,  // 65: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	61,  // 66: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	61,  // 67: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	61,  // 68: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	61,  // 69: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	61,  // 70: shoal.v1.Login.user:type_name -> shoal.v1.User
-	155, // 71: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	61,  // 72: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	61,  // 73: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	81,  // 74: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	81,  // 75: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	80,  // 76: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	88,  // 77: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	122, // 78: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	128, // 79: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	93,  // 80: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	147, // 81: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	44,  // 82: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	51,  // 83: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 84: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	52,  // 85: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	336, // 86: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	337, // 87: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	338, // 88: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	1,   // 89: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 90: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	339, // 91: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	98,  // 92: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	340, // 93: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	97,  // 94: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	97,  // 95: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	97,  // 96: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	97,  // 97: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	97,  // 98: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	97,  // 99: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	51,  // 100: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	44,  // 101: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	51,  // 102: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	44,  // 103: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	209, // 104: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	106, // 105: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	147, // 106: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	44,  // 107: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	51,  // 108: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	210, // 109: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	107, // 110: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	148, // 111: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	341, // 112: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	45,  // 113: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	17,  // 114: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	44,  // 115: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 116: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 117: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	44,  // 118: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	44,  // 119: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 120: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 121: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 122: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	51,  // 123: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	51,  // 124: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	50,  // 125: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	50,  // 126: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	51,  // 127: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	51,  // 128: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 129: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	145, // 130: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 131: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 132: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	51,  // 133: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	126, // 134: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	110, // 135: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	112, // 136: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	134, // 137: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	136, // 138: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	51,  // 139: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	342, // 140: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 141: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	51,  // 142: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	52,  // 143: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	343, // 144: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	52,  // 145: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 146: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	53,  // 147: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	52,  // 148: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 149: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	155, // 150: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	192, // 151: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	158, // 152: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	155, // 153: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	158, // 154: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	52,  // 155: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	344, // 156: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	344, // 157: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 158: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 159: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	345, // 160: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 161: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 162: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 163: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 164: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 165: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	91,  // 166: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 167: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 168: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 169: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 170: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	41,  // 171: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	187, // 172: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	346, // 173: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	51,  // 174: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 175: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	44,  // 176: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	52,  // 177: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	53,  // 178: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	19,  // 179: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	192, // 180: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	347, // 181: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	97,  // 182: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	193, // 183: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 184: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	348, // 185: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	352, // 186: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	349, // 187: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 188: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	195, // 189: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	350, // 190: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	351, // 191: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	99,  // 192: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	353, // 193: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	199, // 194: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	199, // 195: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	206, // 196: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	207, // 197: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	208, // 198: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	355, // 199: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	354, // 200: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	207, // 201: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	206, // 202: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	356, // 203: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	207, // 204: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	358, // 205: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	357, // 206: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	206, // 207: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	359, // 208: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	360, // 209: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	221, // 210: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	225, // 211: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	46,  // 212: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	362, // 213: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	225, // 214: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	45,  // 215: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	51,  // 216: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	231, // 217: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 218: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	51,  // 219: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	363, // 220: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	45,  // 221: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	117, // 222: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	364, // 223: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	365, // 224: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	366, // 225: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	368, // 226: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	369, // 227: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	370, // 228: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	371, // 229: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	248, // 230: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	45,  // 231: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 232: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	372, // 233: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	49,  // 234: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	373, // 235: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	271, // 236: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	276, // 237: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	45,  // 238: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	276, // 239: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	271, // 240: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	374, // 241: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	375, // 242: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	295, // 243: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	206, // 244: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	376, // 245: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	377, // 246: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	295, // 247: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	378, // 248: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	52,  // 249: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	313, // 250: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	52,  // 251: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	52,  // 252: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	52,  // 253: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	379, // 254: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	380, // 255: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	49,  // 256: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	46,  // 257: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 258: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	45,  // 259: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	361, // 260: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	367, // 261: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	248, // 262: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 263: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	45,  // 264: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	91,  // 265: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	93,  // 266: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	95,  // 267: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	110, // 268: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	112, // 269: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	100, // 270: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	102, // 271: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	104, // 272: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	106, // 273: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	108, // 274: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	118, // 275: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	120, // 276: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	122, // 277: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	124, // 278: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	126, // 279: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	128, // 280: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	130, // 281: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	132, // 282: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	134, // 283: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	136, // 284: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	173, // 285: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	175, // 286: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	177, // 287: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	179, // 288: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	181, // 289: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	183, // 290: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	185, // 291: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	209, // 292: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	211, // 293: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 294: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 295: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 296: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 297: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 298: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 299: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 300: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	188, // 301: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	147, // 302: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	149, // 303: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	151, // 304: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	116, // 305: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	114, // 306: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	55,  // 307: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	57,  // 308: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	161, // 309: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	163, // 310: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	165, // 311: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	169, // 312: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 313: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	167, // 314: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	269, // 315: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	63,  // 316: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	65,  // 317: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	67,  // 318: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	69,  // 319: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	71,  // 320: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	72,  // 321: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	74,  // 322: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	76,  // 323: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	82,  // 324: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	78,  // 325: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	84,  // 326: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	86,  // 327: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	89,  // 328: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	156, // 329: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	159, // 330: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	153, // 331: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	171, // 332: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	190, // 333: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	194, // 334: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	197, // 335: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	204, // 336: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	200, // 337: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	202, // 338: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	213, // 339: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	137, // 340: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	139, // 341: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	141, // 342: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	143, // 343: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	59,  // 344: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	272, // 345: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	274, // 346: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	277, // 347: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	279, // 348: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	281, // 349: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	282, // 350: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	284, // 351: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	286, // 352: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	288, // 353: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	290, // 354: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	292, // 355: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	293, // 356: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	234, // 357: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	236, // 358: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	296, // 359: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	298, // 360: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	300, // 361: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	302, // 362: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	304, // 363: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	306, // 364: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	242, // 365: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	243, // 366: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	249, // 367: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	251, // 368: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	246, // 369: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	267, // 370: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	253, // 371: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	255, // 372: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	257, // 373: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	259, // 374: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	261, // 375: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	263, // 376: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	265, // 377: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	227, // 378: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	229, // 379: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	116, // 380: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	232, // 381: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	238, // 382: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	240, // 383: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	222, // 384: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	223, // 385: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	219, // 386: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	215, // 387: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	217, // 388: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	320, // 389: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	311, // 390: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	314, // 391: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	316, // 392: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	318, // 393: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	320, // 394: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	309, // 395: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	308, // 396: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	92,  // 397: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	94,  // 398: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	96,  // 399: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	111, // 400: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	113, // 401: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	101, // 402: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	103, // 403: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	105, // 404: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	107, // 405: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	109, // 406: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	119, // 407: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	121, // 408: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	123, // 409: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	125, // 410: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	127, // 411: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	129, // 412: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	131, // 413: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	133, // 414: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	135, // 415: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	146, // 416: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	174, // 417: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	176, // 418: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	178, // 419: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	180, // 420: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	182, // 421: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	184, // 422: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	186, // 423: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	210, // 424: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	212, // 425: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 426: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 427: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 428: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 429: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 430: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 431: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 432: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	189, // 433: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	148, // 434: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	150, // 435: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	152, // 436: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	117, // 437: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	115, // 438: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	56,  // 439: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	58,  // 440: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	162, // 441: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	164, // 442: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	166, // 443: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	170, // 444: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 445: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	168, // 446: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	270, // 447: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	64,  // 448: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	66,  // 449: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	68,  // 450: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	70,  // 451: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	73,  // 452: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	73,  // 453: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	75,  // 454: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	77,  // 455: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	83,  // 456: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	79,  // 457: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	85,  // 458: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	87,  // 459: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	90,  // 460: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	157, // 461: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	160, // 462: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	154, // 463: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	172, // 464: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	191, // 465: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	196, // 466: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	198, // 467: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	205, // 468: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	201, // 469: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	203, // 470: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	214, // 471: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	138, // 472: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	140, // 473: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	142, // 474: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	144, // 475: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	60,  // 476: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	273, // 477: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	275, // 478: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	278, // 479: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	280, // 480: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	283, // 481: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	283, // 482: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	285, // 483: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	287, // 484: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	289, // 485: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	291, // 486: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	275, // 487: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	294, // 488: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	235, // 489: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	237, // 490: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	297, // 491: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	299, // 492: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	301, // 493: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	303, // 494: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	305, // 495: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	307, // 496: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	245, // 497: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	244, // 498: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	250, // 499: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	252, // 500: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	247, // 501: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	268, // 502: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	254, // 503: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	256, // 504: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	258, // 505: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	260, // 506: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	262, // 507: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	264, // 508: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	266, // 509: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	228, // 510: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	230, // 511: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	117, // 512: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	233, // 513: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	239, // 514: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	241, // 515: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	226, // 516: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	224, // 517: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	220, // 518: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	216, // 519: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	218, // 520: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	321, // 521: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	312, // 522: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	315, // 523: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	317, // 524: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	319, // 525: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	321, // 526: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	310, // 527: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	315, // 528: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	397, // [397:529] is the sub-list for method output_type
-	265, // [265:397] is the sub-list for method input_type
-	265, // [265:265] is the sub-list for extension type_name
-	265, // [265:265] is the sub-list for extension extendee
-	0,   // [0:265] is the sub-list for field type_name
+	45,  // 55: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	335, // 56: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	336, // 57: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	2,   // 58: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	46,  // 59: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	52,  // 60: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	54,  // 61: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	55,  // 62: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	55,  // 63: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	131, // 64: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	133, // 65: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	63,  // 66: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	62,  // 67: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	62,  // 68: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	62,  // 69: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	62,  // 70: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	62,  // 71: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	62,  // 72: shoal.v1.Login.user:type_name -> shoal.v1.User
+	156, // 73: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	62,  // 74: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	62,  // 75: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	82,  // 76: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	82,  // 77: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	81,  // 78: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	89,  // 79: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	123, // 80: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	129, // 81: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	94,  // 82: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	148, // 83: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	44,  // 84: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	51,  // 85: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 86: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	53,  // 87: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	337, // 88: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	338, // 89: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	339, // 90: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	1,   // 91: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 92: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	340, // 93: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	99,  // 94: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	341, // 95: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	98,  // 96: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	98,  // 97: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	98,  // 98: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	98,  // 99: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	98,  // 100: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	98,  // 101: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	51,  // 102: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	44,  // 103: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	51,  // 104: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	44,  // 105: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	210, // 106: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	107, // 107: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	148, // 108: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	44,  // 109: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	51,  // 110: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	211, // 111: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	108, // 112: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	149, // 113: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	342, // 114: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	45,  // 115: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	17,  // 116: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	44,  // 117: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 118: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 119: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	44,  // 120: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	44,  // 121: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 122: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 123: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 124: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	51,  // 125: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	51,  // 126: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	50,  // 127: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	50,  // 128: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	51,  // 129: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	51,  // 130: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 131: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	146, // 132: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 133: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 134: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	51,  // 135: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	127, // 136: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	111, // 137: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	113, // 138: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	135, // 139: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	137, // 140: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	51,  // 141: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	343, // 142: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 143: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	51,  // 144: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	53,  // 145: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	344, // 146: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	53,  // 147: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	53,  // 148: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	54,  // 149: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	53,  // 150: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	53,  // 151: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	156, // 152: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	193, // 153: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	159, // 154: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	156, // 155: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	159, // 156: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	53,  // 157: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	345, // 158: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	345, // 159: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 160: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 161: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	346, // 162: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 163: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 164: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 165: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 166: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 167: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	92,  // 168: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 169: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 170: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 171: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 172: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	41,  // 173: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	188, // 174: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	347, // 175: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	51,  // 176: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 177: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	44,  // 178: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	53,  // 179: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	54,  // 180: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	19,  // 181: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	193, // 182: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	348, // 183: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	98,  // 184: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	194, // 185: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 186: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	349, // 187: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	353, // 188: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	350, // 189: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 190: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	196, // 191: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	351, // 192: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	352, // 193: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	100, // 194: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	353, // 195: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	354, // 196: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	200, // 197: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	200, // 198: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	207, // 199: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	208, // 200: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	209, // 201: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	356, // 202: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	355, // 203: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	208, // 204: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	207, // 205: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	357, // 206: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	208, // 207: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	359, // 208: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	358, // 209: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	207, // 210: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	360, // 211: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	361, // 212: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	222, // 213: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	226, // 214: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	46,  // 215: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	363, // 216: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	226, // 217: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	45,  // 218: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	51,  // 219: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	232, // 220: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 221: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	51,  // 222: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	364, // 223: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	45,  // 224: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	118, // 225: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	365, // 226: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	366, // 227: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	367, // 228: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	369, // 229: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	370, // 230: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	371, // 231: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	372, // 232: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	249, // 233: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	45,  // 234: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	12,  // 235: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	373, // 236: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	49,  // 237: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	374, // 238: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	272, // 239: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	277, // 240: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	45,  // 241: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	277, // 242: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	272, // 243: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	375, // 244: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	376, // 245: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	296, // 246: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	207, // 247: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	377, // 248: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	378, // 249: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	296, // 250: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	379, // 251: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	53,  // 252: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	314, // 253: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	53,  // 254: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	53,  // 255: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	53,  // 256: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	380, // 257: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	381, // 258: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	49,  // 259: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	46,  // 260: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 261: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	45,  // 262: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	362, // 263: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	368, // 264: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	249, // 265: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 266: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	45,  // 267: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	92,  // 268: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	94,  // 269: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	96,  // 270: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	111, // 271: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	113, // 272: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	101, // 273: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	103, // 274: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	105, // 275: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	107, // 276: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	109, // 277: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	119, // 278: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	121, // 279: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	123, // 280: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	125, // 281: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	127, // 282: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	129, // 283: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	131, // 284: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	133, // 285: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	135, // 286: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	137, // 287: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	174, // 288: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	176, // 289: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	178, // 290: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	180, // 291: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	182, // 292: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	184, // 293: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	186, // 294: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	210, // 295: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	212, // 296: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 297: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 298: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 299: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 300: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 301: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 302: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 303: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	189, // 304: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	148, // 305: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	150, // 306: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	152, // 307: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	117, // 308: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	115, // 309: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	56,  // 310: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	58,  // 311: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	162, // 312: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	164, // 313: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	166, // 314: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	170, // 315: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 316: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	168, // 317: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	270, // 318: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	64,  // 319: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	66,  // 320: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	68,  // 321: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	70,  // 322: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	72,  // 323: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	73,  // 324: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	75,  // 325: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	77,  // 326: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	83,  // 327: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	79,  // 328: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	85,  // 329: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	87,  // 330: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	90,  // 331: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	157, // 332: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	160, // 333: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	154, // 334: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	172, // 335: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	191, // 336: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	195, // 337: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	198, // 338: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	205, // 339: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	201, // 340: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	203, // 341: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	214, // 342: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	138, // 343: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	140, // 344: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	142, // 345: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	144, // 346: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	60,  // 347: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	273, // 348: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	275, // 349: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	278, // 350: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	280, // 351: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	282, // 352: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	283, // 353: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	285, // 354: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	287, // 355: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	289, // 356: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	291, // 357: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	293, // 358: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	294, // 359: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	235, // 360: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	237, // 361: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	297, // 362: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	299, // 363: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	301, // 364: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	303, // 365: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	305, // 366: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	307, // 367: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	243, // 368: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	244, // 369: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	250, // 370: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	252, // 371: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	247, // 372: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	268, // 373: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	254, // 374: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	256, // 375: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	258, // 376: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	260, // 377: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	262, // 378: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	264, // 379: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	266, // 380: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	228, // 381: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	230, // 382: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	117, // 383: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	233, // 384: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	239, // 385: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	241, // 386: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	223, // 387: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	224, // 388: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	220, // 389: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	216, // 390: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	218, // 391: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	321, // 392: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	312, // 393: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	315, // 394: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	317, // 395: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	319, // 396: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	321, // 397: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	310, // 398: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	309, // 399: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	93,  // 400: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	95,  // 401: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	97,  // 402: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	112, // 403: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	114, // 404: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	102, // 405: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	104, // 406: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	106, // 407: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	108, // 408: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	110, // 409: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	120, // 410: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	122, // 411: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	124, // 412: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	126, // 413: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	128, // 414: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	130, // 415: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	132, // 416: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	134, // 417: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	136, // 418: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	147, // 419: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	175, // 420: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	177, // 421: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	179, // 422: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	181, // 423: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	183, // 424: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	185, // 425: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	187, // 426: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	211, // 427: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	213, // 428: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 429: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 430: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 431: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 432: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 433: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 434: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 435: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	190, // 436: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	149, // 437: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	151, // 438: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	153, // 439: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	118, // 440: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	116, // 441: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	57,  // 442: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	59,  // 443: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	163, // 444: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	165, // 445: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	167, // 446: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	171, // 447: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 448: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	169, // 449: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	271, // 450: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	65,  // 451: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	67,  // 452: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	69,  // 453: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	71,  // 454: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	74,  // 455: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	74,  // 456: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	76,  // 457: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	78,  // 458: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	84,  // 459: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	80,  // 460: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	86,  // 461: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	88,  // 462: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	91,  // 463: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	158, // 464: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	161, // 465: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	155, // 466: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	173, // 467: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	192, // 468: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	197, // 469: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	199, // 470: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	206, // 471: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	202, // 472: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	204, // 473: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	215, // 474: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	139, // 475: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	141, // 476: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	143, // 477: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	145, // 478: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	61,  // 479: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	274, // 480: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	276, // 481: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	279, // 482: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	281, // 483: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	284, // 484: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	284, // 485: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	286, // 486: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	288, // 487: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	290, // 488: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	292, // 489: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	276, // 490: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	295, // 491: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	236, // 492: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	238, // 493: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	298, // 494: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	300, // 495: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	302, // 496: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	304, // 497: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	306, // 498: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	308, // 499: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	246, // 500: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	245, // 501: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	251, // 502: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	253, // 503: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	248, // 504: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	269, // 505: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	255, // 506: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	257, // 507: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	259, // 508: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	261, // 509: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	263, // 510: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	265, // 511: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	267, // 512: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	229, // 513: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	231, // 514: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	118, // 515: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	234, // 516: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	240, // 517: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	242, // 518: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	227, // 519: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	225, // 520: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	221, // 521: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	217, // 522: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	219, // 523: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	322, // 524: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	313, // 525: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	316, // 526: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	318, // 527: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	320, // 528: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	322, // 529: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	311, // 530: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	316, // 531: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	400, // [400:532] is the sub-list for method output_type
+	268, // [268:400] is the sub-list for method input_type
+	268, // [268:268] is the sub-list for extension type_name
+	268, // [268:268] is the sub-list for extension extendee
+	0,   // [0:268] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -26899,21 +27070,21 @@ func file_shoal_v1_shoal_proto_init() {
 	}
 	file_shoal_v1_shoal_proto_msgTypes[40].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[49].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[53].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[55].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[58].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[54].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[56].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[59].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[88].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[89].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[119].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[135].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[140].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[120].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[136].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -26921,39 +27092,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[148].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[190].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[241].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[149].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[191].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[242].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[244].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[245].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[248].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[249].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[249].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[250].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[363].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[364].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   380,
+			NumMessages:   381,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

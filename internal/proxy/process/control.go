@@ -88,7 +88,7 @@ func (c *control) serve(ctx context.Context, agent *net.UnixConn) {
 	defer context.AfterFunc(ctx, func() { _ = agent.CloseRead() })()
 	for {
 		var req wire.Request
-		fds, err := wire.Receive(agent, &req)
+		fds, err := fdmsg.ReceiveLarge(agent, &req)
 		if err != nil || c.answer(agent, req, fds) != nil {
 			break
 		}
@@ -123,7 +123,7 @@ func (c *control) answer(agent *net.UnixConn, req wire.Request, fds []int) error
 	for len(c.warnings) > 0 {
 		reply.Log = append(reply.Log, <-c.warnings)
 	}
-	return wire.Send(agent, reply, sockets...)
+	return fdmsg.SendLarge(agent, reply, sockets...)
 }
 
 // do does what a request asks. It owns the files.

@@ -3,15 +3,14 @@ package process
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/signal"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/proxy/server"
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/sidecar"
 )
 
 // Dispatch runs the proxy if the arguments name it.
@@ -27,16 +26,11 @@ func Dispatch(args []string) (handled bool, exitCode int) {
 }
 
 func run(args []string) error {
-	file := os.NewFile(3, "socket")
-	ln, err := net.FileListener(file)
-	control, ok := ln.(*net.UnixListener)
-	if err != nil || !ok || len(args) < 2 {
+	control, err := sidecar.Listener(command, "shoal-proxy")
+	if err != nil || len(args) < 2 {
 		return errors.New(command + " is for the agent's use")
 	}
-	file.Close()
-	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)
-	// Both are optional. The agent's score would protect the proxy from the out-of-memory killer at its cost.
-	_ = os.WriteFile("/proc/self/comm", []byte("shoal-proxy"), 0)
+	// This is optional. The agent's score would protect the proxy from the out-of-memory killer at its cost.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("0"), 0)
 	if err := confine(); err != nil {
 		return fmt.Errorf("can't give up its privileges: %w", err)

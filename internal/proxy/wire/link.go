@@ -1,9 +1,7 @@
 package wire
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 
@@ -11,53 +9,6 @@ import (
 
 	"github.com/shoalnet/shoal/internal/fdmsg"
 )
-
-const (
-	partSize = 32 << 10  // bytes; in base64 it fits a message of package fdmsg
-	maxValue = 256 << 20 // bytes
-)
-
-// part is a piece of a value's JSON.
-type part struct {
-	Data []byte `json:"data"`
-	More bool   `json:"more,omitempty"`
-}
-
-// Send sends a value of any size, with open files. Only one goroutine may send on a connection at a time.
-func Send(c *net.UnixConn, v any, fds ...int) error {
-	data, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	for ; len(data) > partSize; data = data[partSize:] {
-		if err := fdmsg.Send(c, part{data[:partSize], true}); err != nil {
-			return err
-		}
-	}
-	return fdmsg.Send(c, part{Data: data}, fds...)
-}
-
-// Receive reads what Send has sent. The caller owns the files.
-func Receive(c *net.UnixConn, v any) (fds []int, err error) {
-	var data []byte
-	for {
-		var p part
-		if fds, err = fdmsg.ReceiveFDs(c, &p); err != nil {
-			return nil, err
-		}
-		if data = append(data, p.Data...); !p.More {
-			break
-		}
-		if fdmsg.CloseFDs(fds); len(data) > maxValue {
-			return nil, fmt.Errorf("the message is larger than %d MiB", maxValue>>20)
-		}
-	}
-	if err := json.Unmarshal(data, v); err != nil {
-		fdmsg.CloseFDs(fds)
-		return nil, err
-	}
-	return fds, nil
-}
 
 // Pair returns a connection, and its other end as a file to send.
 func Pair() (c *net.UnixConn, other int, err error) {

@@ -130,6 +130,9 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		}
 		w.checkNothingLeft()
 	}()
+	if err := w.loadImage(ctx); err != nil {
+		return w.Report, fmt.Errorf("load the image: %w", err)
+	}
 	if err := w.openDoor(ctx); err != nil {
 		return w.Report, err
 	}
@@ -184,7 +187,8 @@ func (w *world) up(ctx context.Context) error {
 	}
 	uctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	l, err := lab.Up(uctx, lab.Options{Name: w.o.Name, Dir: dir, Nodes: w.o.Nodes, Managers: 3, Binary: filepath.Join(w.o.Bin, "shoal"), DataPath: w.o.DataPath})
+	l, err := lab.Up(uctx, lab.Options{Name: w.o.Name, Dir: dir, Nodes: w.o.Nodes, Managers: 3, Binary: filepath.Join(w.o.Bin, "shoal"), DataPath: w.o.DataPath,
+		Containers: len(w.o.LeaderFaults) == 0})
 	if err != nil {
 		w.unmount()
 		_ = os.RemoveAll(dir)

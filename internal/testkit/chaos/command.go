@@ -151,7 +151,7 @@ func (w *world) whoami() string { return filepath.Join(w.o.Bin, "whoami") }
 
 func (w *world) netCreate(ctx context.Context) {
 	name := w.model.name("net")
-	if v := w.shoal(ctx, "net", "create", name); v != refused {
+	if v := w.shoal(ctx, append([]string{"net", "create", name}, w.subnets()...)...); v != refused {
 		w.model.nets[name] = &network{doubt: v == doubtful}
 	}
 }
@@ -200,9 +200,6 @@ func (w *world) svcCreate(ctx context.Context, n int) {
 		}
 		name := w.model.name("svc")
 		args := []string{"svc", "create", "-d", "--name", name, "--replicas", fmt.Sprint(s.replicas)}
-		for _, net := range s.nets {
-			args = append(args, "--network", net)
-		}
 		switch w.rng.IntN(4) {
 		case 0:
 			s.dnsrr = true
@@ -214,7 +211,7 @@ func (w *world) svcCreate(ctx context.Context, n int) {
 		if s.replicas%2 == 0 {
 			args = append(args, "--route", name+".test:80")
 		}
-		args = append(args, "--stop-grace-period", "2s", "--", w.whoami())
+		args = slices.Concat(args, []string{"--stop-grace-period", "2s"}, w.features(name, s))
 		made[name] = s
 		node := w.manager()
 		wg.Go(func() {
@@ -262,10 +259,12 @@ func (w *world) svcUpdate(ctx context.Context, name string) {
 		args = append(args, "--publish-add", fmt.Sprintf("%d:80", now.port))
 	case k == 1 && len(others) > 0:
 		now.nets = append(now.nets, pick(w, others))
-		args = append(args, "--network-add", now.nets[len(now.nets)-1])
-	case k == 1 && len(s.nets) > 1 && s.port == 0:
-		args = append(args, "--network-rm", now.nets[1])
-		now.nets = now.nets[:1]
+		added := now.nets[len(now.nets)-1]
+		args = slices.Concat(args, []string{"--network-add", added}, s.rule("--allow-from-add", added))
+	case k == 1 && len(s.nets) > 1:
+		i := w.rng.IntN(len(s.nets))
+		args = slices.Concat(args, []string{"--network-rm", s.nets[i]}, s.rule("--allow-from-rm", s.nets[i]))
+		now.nets = slices.Delete(now.nets, i, i+1)
 	default:
 		w.model.next++
 		args = append(args, "--env-add", fmt.Sprintf("GENERATION=%d", w.model.next))

@@ -62,6 +62,8 @@ var kinds = []kind{
 	{name: "full-disk", do: (*world).fullDisk},
 	{name: "loss", do: (*world).loss},
 	{name: "data-path", do: (*world).dataPath},
+	{name: "mtu", do: (*world).smallerMTU},
+	{name: "address", do: (*world).otherAddress},
 	{name: "silent-resolver", do: (*world).silentResolver},
 	{name: "lost-store", do: (*world).lostStore},
 	{name: "torn-file", do: (*world).tornFile},

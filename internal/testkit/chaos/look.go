@@ -19,6 +19,7 @@ type (
 	onNet   struct {
 		NetworkName string `json:"network_name"`
 		Addrs       []string
+		Aliases     []string
 	}
 	svcInfo struct {
 		ID   string
@@ -28,6 +29,7 @@ type (
 			EndpointMode string `json:"endpoint_mode"`
 			Networks     []onNet
 			Routes       []struct{ Host string }
+			AllowFrom    []string `json:"allow_from"`
 		}
 		Canary  struct{ State string }
 		Ports   []struct{ Published int }

@@ -25,6 +25,7 @@ type service struct {
 	replicas int
 	nets     []string
 	dnsrr    bool
+	ruled    bool // only port 80 is open
 	port     int  // published; 0: none
 	doubt    bool // whether it exists
 	open     bool // what it is like: an update was left open

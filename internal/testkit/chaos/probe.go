@@ -250,16 +250,22 @@ func (w *world) probeFrom(ctx context.Context, f *findings, n, ns string, c task
 			for _, t := range running[s.ID] {
 				if a, ok := addrOn(t.Attachments, net); ok {
 					addrs = append(addrs, a)
-					w.direct(ctx, f, n, ns, t.Name, a)
+					if w.direct(ctx, f, n, ns, t.Name, a); len(s.Spec.AllowFrom) > 0 {
+						f.closed(ctx, n, ns, t.Name, a)
+					}
 				}
 			}
 			f.named(ctx, n, ns, "tasks."+s.Spec.Name+"."+net, addrs)
 			vip, ok := addrOn(s.VIPs, net)
+			if ok {
+				addrs = []string{vip}
+			}
+			for _, name := range append(slices.Clone(on.Aliases), s.Spec.Name+"."+net) {
+				f.named(ctx, n, ns, name, addrs)
+			}
 			if !ok {
-				f.named(ctx, n, ns, s.Spec.Name+"."+net, addrs)
 				continue
 			}
-			f.named(ctx, n, ns, s.Spec.Name+"."+net, []string{vip})
 			what := fmt.Sprintf("%s: VIP %s of %s on %s", n, vip, s.Spec.Name, net)
 			f.balanced(ctx, what, ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80), hosts, !s.hasCanary())
 		}
@@ -269,7 +275,7 @@ func (w *world) probeFrom(ctx context.Context, f *findings, n, ns string, c task
 			if _, ok := addrOn(c.Attachments, a.NetworkName); !ok || len(a.Addrs) == 0 {
 				continue
 			}
-			f.named(ctx, n, ns, t.Name+"."+a.NetworkName, slices.Clone(a.Addrs))
+			f.named(ctx, n, ns, t.Name+"."+a.NetworkName, only4(a.Addrs))
 			w.direct(ctx, f, n, ns, t.Name, a.Addrs[0])
 		}
 	}

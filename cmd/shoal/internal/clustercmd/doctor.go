@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
@@ -23,10 +22,11 @@ func doctorCmd(c *cli.Env) *cobra.Command {
 		Use:   "doctor",
 		Short: "Find problems on this node, and how to fix them",
 		Long: `Doctor checks this node. Each line has the result (problem, warning or ok), the name of
-the check, the effect, and the command that fixes it. Problems come first. The exit
-status is 1 if there is a problem.
+the check, the effect, and the command that fixes it. Problems come first. Lines that
+begin with "so" are effects of the line above them. The exit status is 1 if there is a
+problem.
 
--o wide also lists every kernel object that Shoal manages.`,
+-o wide lists all effects, and every kernel object that Shoal manages.`,
 		Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), doctorWait)
@@ -44,8 +44,12 @@ status is 1 if there is a problem.
 			}
 			if c.Output == "json" {
 				checks, _ := convert.EachOrError(resp.Msg.Checks, func(ch *shoalv1.DoctorResponse_Check) (map[string]string, error) {
-					return map[string]string{"name": ch.Name, "status": ch.Status, "message": ch.Message, "hint": ch.Hint,
-						"code": ch.GetCause().GetCode()}, nil
+					out := map[string]string{"name": ch.Name, "status": ch.Status, "message": ch.Message, "hint": ch.Hint,
+						"code": ch.GetCause().GetCode()}
+					if i := int(ch.GetFollows()); i > 0 && i <= len(resp.Msg.GetChecks()) {
+						out["follows"] = resp.Msg.GetChecks()[i-1].GetName()
+					}
+					return out, nil
 				})
 				objects, _ := convert.EachOrError(resp.Msg.Objects, func(o *shoalv1.DoctorResponse_Object) (map[string]any, error) {
 					return map[string]any{"reconciler": o.Reconciler, "object": o.Object, "phase": o.Phase, "op": o.Op, "since": view.Instant(o.SinceMs), "error": o.Error, "tries": o.Tries}, nil
@@ -54,22 +58,7 @@ status is 1 if there is a problem.
 					return err
 				}
 			} else {
-				for _, ch := range client.ByCause(resp.Msg.Checks) {
-					line := fmt.Sprintf("%-8s %-13s %s", checkWord(ch.Status), ch.Name, ch.Message)
-					if ch.Hint != "" {
-						line += ": " + ch.Hint
-					}
-					fmt.Fprintln(c.Out, line)
-				}
-				for _, o := range resp.Msg.Objects {
-					if o.Phase == "error" || c.Output == "wide" {
-						line := fmt.Sprintf("%-8s %-13s %s: %s, for %s", checkWord(o.Phase), o.Reconciler, o.Object, o.Op, time.Since(time.UnixMilli(o.SinceMs)).Round(time.Second))
-						if o.Error != "" {
-							line += fmt.Sprintf(": %s (tried %d times)", o.Error, o.Tries)
-						}
-						fmt.Fprintln(c.Out, line)
-					}
-				}
+				printChecks(c.Out, resp.Msg, c.Output == "wide")
 			}
 			if bad {
 				return &cli.ExitError{Code: 1}

@@ -110,7 +110,10 @@ func joinCmd(c *cli.Env) *cobra.Command {
 		Long: `Join adds this node to the cluster of the manager at HOST. The token decides whether the
 node becomes a worker or a manager. 'shoal token show worker' (or manager) on a manager
 prints the whole command. The token also identifies the cluster's CA, and is sent only to
-nodes with a certificate of that CA.`,
+nodes with a certificate of that CA.
+
+With --rejoin, a node that is in the cluster already learns where a manager is now. That needs
+no token. It is only needed if all nodes have got other addresses at once.`,
 		Example: `  shoal join --token SHOAL-1-… 192.0.2.1
   shoal join --token SHOAL-1-… --advertise-addr 192.0.2.2 192.0.2.1:2377`,
 		Args: cli.Exactly(1),
@@ -121,6 +124,10 @@ nodes with a certificate of that CA.`,
 			done()
 			if err != nil {
 				return err
+			}
+			if req.Rejoin {
+				fmt.Fprintf(c.Out, "This node (%s) found a manager of cluster %s at %s.\n", resp.Msg.Node.Name, resp.Msg.Cluster, args[0])
+				return nil
 			}
 			fmt.Fprintf(c.Out, "This node (%s) joined cluster %s as a %s.\n", resp.Msg.Node.Name, resp.Msg.Cluster, resp.Msg.Node.Role)
 			if note := resp.Msg.Node.Message; note != "" {
@@ -133,6 +140,10 @@ nodes with a certificate of that CA.`,
 	bindFlags(cmd.Flags(), &req.ListenAddr, &req.DataPathAddr)
 	cmd.Flags().StringVar(&req.Token, "token", "", "join token, which 'shoal token show' prints on a manager")
 	cmd.Flags().StringVar(&req.Role, "role", "", "fail unless the token is for this role: manager or worker (default: accept both)")
+	cmd.Flags().BoolVar(&req.Rejoin, "rejoin", false, "stay the same node, and look for this cluster's managers at HOST")
+	for _, other := range []string{"token", "role", "advertise-addr", "listen-addr", "data-path-addr"} {
+		cmd.MarkFlagsMutuallyExclusive("rejoin", other)
+	}
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{"manager", "worker"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

@@ -68,14 +68,14 @@ func (p *proxy) serve(c *net.UnixConn) {
 	defer p.update(&wire.Update{AllRoutes: true, AllCertificates: true})
 	for {
 		var req wire.Request
-		fds, err := wire.Receive(c, &req)
+		fds, err := fdmsg.ReceiveLarge(c, &req)
 		if len(fds) > 0 {
 			defer fdmsg.CloseFDs(fds)
 		}
 		if req.Update != nil {
 			p.update(req.Update)
 		}
-		if err != nil || wire.Send(c, wire.Reply{State: &wire.State{Binary: p.Binary()}}) != nil || req.Retire != nil {
+		if err != nil || fdmsg.SendLarge(c, wire.Reply{State: &wire.State{Binary: p.Binary()}}) != nil || req.Retire != nil {
 			return
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/ingress"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
 	"github.com/shoalnet/shoal/internal/announce/host"
+	namesprocess "github.com/shoalnet/shoal/internal/names/process"
 	"github.com/shoalnet/shoal/internal/nl"
 	proxyprocess "github.com/shoalnet/shoal/internal/proxy/process"
 	slotsnft "github.com/shoalnet/shoal/internal/proxy/slots/nft"
@@ -80,9 +81,17 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Proxy = agent.ProxyMachine{Launcher: proxies, Kernel: slots}
 	addresses := host.New(cfg.Instance)
 	cfg.Addresses.Kernel, cfg.Addresses.File = addresses, filepath.Join(runDir, "holders.json")
+	names := namesprocess.NewLauncher(filepath.Join(runDir, "names"),
+		namesprocess.Settings{ResolvConf: resolvConfPath, Stale: cfg.DNSStale, AgentSocket: cfg.Socket})
+	release, err := names.Claim()
+	if err != nil {
+		return err
+	}
+	defer release()
+	cfg.NameServer = names
 	cfg.Cleanup = func() error {
 		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(),
-			closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+			names.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()
@@ -91,7 +100,6 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		}
 		return rs
 	}
-	cfg.Upstreams = dns.Upstreams(resolvConfPath)
 	cfg.Dial = nl.Dial
 	cfg.SearchDomains = func() []string { return dns.SearchDomains(resolvConfPath) }
 	// The kernel's out-of-memory killer takes tasks first; what this process starts

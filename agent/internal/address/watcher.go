@@ -1,0 +1,126 @@
+package address
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/sleep"
+)
+
+const (
+	// lookEvery is the time between two looks at the machine's addresses.
+	lookEvery = time.Second
+	// settleTime is how long a new address must stay. A program that sets up a device may add the old one later.
+	settleTime = 500 * time.Millisecond
+)
+
+// Watcher notices that a running node has lost an address.
+type Watcher struct {
+	Machine Machine
+	Self    *identity.Keeper
+	Ends    chan<- End // must have room for one
+	Changed func()     // is called when the managers should get a report
+
+	lost atomic.Pointer[LostError]
+}
+
+// End asks the agent to stop the parts of a node. Without an error it starts them again, with another address.
+type End struct {
+	Of  *Watcher
+	Err error
+}
+
+func (w *Watcher) end(err error) {
+	select {
+	case w.Ends <- End{w, err}:
+	default: // the agent hasn't taken the last one yet
+	}
+}
+
+// Displaced ends this node, which the leader has found on another machine.
+func (w *Watcher) Displaced(at string) {
+	w.end(fmt.Errorf("%w, at %s: to run it here, switch that machine off and restart this agent; "+
+		"if this disk is a copy, run 'shoal leave --force' here and join again", ErrElsewhere, at))
+}
+
+// Run watches until ctx ends, or the node has another address.
+func (w *Watcher) Run(ctx context.Context) {
+	if len(bound(w.Self.Get())) == 0 {
+		return
+	}
+	w.look()
+	for seen := false; ; {
+		pause := lookEvery
+		if seen {
+			pause = settleTime
+		}
+		if !sleep.For(ctx, pause) {
+			return
+		}
+		if id := w.Self.Get(); w.lost.Load() == nil && !slices.ContainsFunc(bound(id), missing) {
+			seen = false
+			continue
+		}
+		moves := w.look()
+		if moves && seen {
+			w.end(nil)
+			return
+		}
+		seen = moves
+	}
+}
+
+func missing(a netip.Addr) bool { return !identity.OwnAddr(a) }
+
+// look notes where the node's addresses are, and reports whether one can be replaced.
+func (w *Watcher) look() (moves bool) {
+	homes, planned, err := w.Machine.plan(w.Self.Get())
+	lost, _ := errors.AsType[*LostError](err)
+	if was := w.lost.Swap(lost); (was == nil) != (lost == nil) {
+		w.Changed()
+	}
+	if err == nil && len(planned) == 0 {
+		w.Self.Update(func(id *identity.Identity) { id.Homes = homes })
+	}
+	return len(planned) > 0
+}
+
+// Report tells the leader of a lost address, which works if another one leads there.
+func (w *Watcher) Report(req *shoalv1.ReportRequest) {
+	if lost := w.lost.Load(); lost != nil {
+		why := cause.New(cause.AddressLost, cause.Address, lost.Addr.String())
+		req.Broken = append(req.Broken, &shoalv1.ReportRequest_Fault{Cause: api.Cause(why)})
+	}
+}
+
+// Check reports the lost addresses of this node, and of the others.
+func (w *Watcher) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	_, moves, err := w.Machine.plan(n.Self)
+	if lost, ok := errors.AsType[*LostError](err); ok {
+		r.Add("address", doctor.Error(fmt.Sprintf("this machine no longer has the address %s, so other nodes can't reach it", lost.Addr),
+			lost.Hint()).Because(cause.AddressLost, cause.Address, lost.Addr.String()))
+	}
+	for _, mv := range moves {
+		old := mv.from.Prefix.Addr().String()
+		r.Add("address", doctor.Warn(fmt.Sprintf("this node is moving from the address %s to %s", old, mv.to.Prefix.Addr()),
+			"wait a few seconds").Because(cause.AddressLost, cause.Address, old))
+	}
+	for _, other := range n.Cluster().Nodes {
+		why := api.ToCause(other.GetCutOff().GetCause())
+		if why.Code == cause.AddressLost && other.GetId() != n.Self.NodeID {
+			r.Add("address", doctor.Error(other.GetName()+" "+cause.Text(why)+", so other nodes can't reach it",
+				"run 'shoal doctor' there").Because(cause.AddressLost, cause.Address, why.Arg(cause.Address),
+				cause.Nodes, cause.List(other.GetName())))
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package state
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// A node without an agent keeps its last names, virtual IPs and routes. If an address in them went to another task,
+// they would lead there. So such an address rests until the node is back, while the subnet has others.
+
+// restingRecent is how many of the last freed addresses rest in any case. It takes the managers 15 s to find that an
+// agent is away.
+const restingRecent = 64
+
+// resting has the free addresses of a network that are given out last.
+type resting struct {
+	// Recent were freed last, and Remembered may be known to a node that is down. Both have the oldest first.
+	Recent     []netip.Addr `json:"recent,omitempty" level:"15"`
+	Remembered []netip.Addr `json:"remembered,omitempty" level:"15"`
+	// Known is the number of the newest task that a node which is down may know; 0: none is down.
+	Known uint64 `json:"known,omitempty" level:"15"`
+}
+
+// IsZero leaves it out of snapshots while it is empty.
+func (r resting) IsZero() bool { return len(r.Recent)+len(r.Remembered) == 0 && r.Known == 0 }
+
+// rest notes that the task with a number has given addresses back.
+func (n *network) rest(addrs []netip.Addr, seq uint64) {
+	r := &n.resting
+	if seq <= r.Known {
+		r.Remembered = append(r.Remembered, addrs...)
+		return
+	}
+	r.Recent = append(r.Recent, addrs...)
+	r.Recent = r.Recent[max(0, len(r.Recent)-restingRecent):]
+}
+
+// hostLeft notes that a node with tasks on the network is down. seq is the number of the cluster's newest task.
+func (n *network) hostLeft(seq uint64) {
+	n.resting = resting{Remembered: slices.Concat(n.resting.Remembered, n.resting.Recent), Known: seq}
+}
+
+// hostReturned ends the rest of the remembered addresses, unless another host than back is down.
+func (n *network) hostReturned(back *node) {
+	for _, h := range n.hosts {
+		if h != back && h.Status == spec.NodeDown {
+			return
+		}
+	}
+	n.resting.Remembered, n.resting.Known = nil, 0
+}
+
+// wake ends the rest of an address that was given out.
+func (n *network) wake(a netip.Addr, u *undo) {
+	for _, list := range []*[]netip.Addr{&n.resting.Recent, &n.resting.Remembered} {
+		if i, was := slices.Index(*list, a), *list; i >= 0 {
+			*list = slices.Concat(was[:i], was[i+1:])
+			u.add(func() { *list = was })
+		}
+	}
+}
+
+// nextRested allocates next-fit, but passes over the resting addresses. If no other is free, it takes the one that has
+// rested longest.
+func (n *network) nextRested(is4 bool, holder string, u *undo) (netip.Addr, error) {
+	var passed []netip.Addr
+	var rests map[netip.Addr]bool
+	a, err := n.next(is4, holder, u)
+	if err == nil && (slices.Contains(n.resting.Recent, a) || slices.Contains(n.resting.Remembered, a)) {
+		rests = map[netip.Addr]bool{}
+		for _, r := range slices.Concat(n.resting.Recent, n.resting.Remembered) {
+			rests[r] = true
+		}
+	}
+	for ; err == nil && rests[a]; a, err = n.next(is4, holder, u) {
+		passed = append(passed, a)
+	}
+	if err != nil && len(passed) > 0 {
+		clear(rests)
+		for _, r := range passed {
+			rests[r] = true
+		}
+		order := slices.Concat(n.resting.Recent, n.resting.Remembered)
+		a, err = order[slices.IndexFunc(order, func(r netip.Addr) bool { return rests[r] })], nil
+		n.wake(a, u)
+	}
+	for _, r := range passed {
+		for _, sp := range n.spaces {
+			if r != a && sp.Subnet().Contains(r) {
+				sp.Release(r, holder)
+			}
+		}
+	}
+	return a, err
+}
