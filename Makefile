@@ -4,7 +4,7 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long
+.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long test-advised
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
@@ -77,6 +77,9 @@ test-e2e: ## the built binary on several nodes
 
 test-vm: ## what needs IPVS, in a QEMU guest
 	@scripts/test vm
+
+test-advised: ## rules, encryption and IPVS with a floating address, routes, egress and a canary, in a guest
+	@scripts/test advised
 
 test-vm-long: ## the guest's slow tests: IPVS under load, encrypted clusters, limits
 	@scripts/test vm-long

@@ -70,6 +70,7 @@ func TestManagerAndWorkerForRaces(t *testing.T) {
 func TestManagerAndTwoWorkers(t *testing.T) {
 	run := inTurns(t, "trio", lab.Options{Nodes: 3, Managers: 1})
 	run("BalancingInSockets", testBalancingInSockets)
+	run("CutOffNode", testCutOffNode)
 	run("Trace", testTrace)
 	run("RouteCertificates", testRouteCertificates) // changes the proxy's settings
 	run("Snapshot", testSnapshot)                   // adds a manager
@@ -79,6 +80,7 @@ func TestIdentities(t *testing.T) {
 	t.Parallel()
 	run := inTurns(t, "ident", lab.Options{Nodes: 3, Managers: 1})
 	run("CopiedDisk", testCopiedDisk)
+	run("AnotherAddress", testAnotherAddress)
 	run("Trust", testTrust) // changes roles
 }
 
@@ -119,4 +121,6 @@ func TestFloatingAddresses(t *testing.T) {
 	run := inTurns(t, "float", egressLab)
 	run("AddressOutlivesItsHolder", testAddressOutlivesItsHolder)
 	run("Egress", testEgress)
+	run("PortsOfTwoNetworks", testPortsOfTwoNetworks)
+	run("SmallUnderlay", testSmallUnderlay)
 }

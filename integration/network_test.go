@@ -44,6 +44,9 @@ func TestNetworkOptions(t *testing.T) {
 	if got := s.ok("node1", "shoal exec a cat /sys/class/net/eth1/mtu"); got != "1300" {
 		t.Errorf("MTU is %s", got)
 	}
+	for i, network := range []string{"wide", "small"} {
+		s.ok("node2", "shoal run --rm --network %s -- ping -c 1 -w 10 -s 3000 %s", network, a.Attachments[i].Addrs[0])
+	}
 	s.fails("node1", "network wide is used by task a", "shoal net rm wide")
 	var nets []struct {
 		Name  string
@@ -87,7 +90,7 @@ func TestBuiltInNetworks(t *testing.T) {
 	}
 	// A bridge: its tasks are on its node, and reach each other.
 	s.ok("node2", "shoal net create --driver bridge br")
-	s.whoami("web", 2, "--network br")
+	s.whoami("web", 2, "--network br -p 8080:80")
 	for _, x := range s.running("web") {
 		if x.NodeName != "node2" {
 			t.Errorf("%s runs on %s", x.Name, x.NodeName)
@@ -95,6 +98,7 @@ func TestBuiltInNetworks(t *testing.T) {
 	}
 	s.ok("node2", "shoal run -d --name c --network br -- sleep 1000")
 	s.fair("bridge", s.inTask("c", "-n 100 http://web/"), 2)
+	s.fair("its port", s.outsideLoad("-n", "20", "http://"+s.addrOf("node2")+":8080/"), 2)
 	s.fails("node1", "is a bridge on node node2", "shoal run --network br -- true")
 }
 
@@ -116,6 +120,7 @@ func TestInternalAndICC(t *testing.T) {
 	}
 	s.whoami("web", 2, "--network inner --network apart")
 	s.fair("internal network", s.inTask("i", "-n 60 http://web/"), 2)
+	s.fromAfar("web", "inner")
 	s.ok("node1", "shoal run -d --name p --network apart -- sleep 1000")
 	if got := s.ok("node1", "shoal exec p %s", out); got != "172.30.0.1" {
 		t.Errorf("icc=false: the way out: seen as %q", got)
@@ -186,6 +191,11 @@ func TestAliasesAndNames(t *testing.T) {
 			return nil
 		})
 	}
+	s.fair("by an alias", s.inTask("c", "-n 20 http://www/"), 2)
+	for name, verdict := range map[string]string{"c www": "reaches all 2 replicas", "l shop": "reaches all 2 replicas",
+		"c tasks.web": "reaches ", "c rr": "reaches ", "c inner": "share no network", "c shop": "shop doesn't resolve"} {
+		s.wantIn("trace "+name, s.on("node1", words("shoal trace "+name+":80")...).out, verdict)
+	}
 	if got := addrs("l", "shop"); !slices.Equal(got, []string{vip(0)}) {
 		t.Errorf("link: shop is %v", got)
 	}
@@ -226,6 +236,7 @@ func TestResolverSettings(t *testing.T) {
 			t.Errorf("%s is %s, want %s", name, got, want)
 		}
 	}
+	s.ok("node2", "shoal run --rm -- ping -c 1 -w 10 box")
 	if got := s.ok("node1", "shoal exec c hostname"); got != "box" {
 		t.Error(got)
 	}
@@ -278,6 +289,8 @@ func TestConnectAndDisconnect(t *testing.T) {
 		}
 		return nil
 	})
+	s.ok("node3", "shoal run --rm --network two -- ping -c 1 -w 10 c")
+	s.fromAfar("web", "two")
 	live.say("after connect")
 	// One over a network that is left is reset, whoever leaves it.
 	over, served := s.line("c", "shop", 9000), s.line("other", "shop", 9000)
@@ -358,7 +371,8 @@ func TestIsolation(t *testing.T) {
 func TestBothFamilies(t *testing.T) {
 	s := shared(t)
 	s.ok("node1", "shoal net create --subnet 10.94.0.0/24 --subnet fd94::/64 dual")
-	s.whoami("web", 2, "--network dual")
+	s.whoami("web", 2, "--network dual -p 8080:80")
+	s.fromAfar("web", "dual", "8080")
 	s.ok("node3", "shoal run -d --name c1 --network dual -- sleep 10000")
 	own := s.task("c1").Attachments[0].Addrs
 	vip := s.ok("node3", "shoal exec c1 dig +short AAAA web")

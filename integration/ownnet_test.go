@@ -137,6 +137,7 @@ func forOwnNetworks(t *testing.T, s site) site {
 	s.ok("node1", "shoal net create other")
 	s.whoami("web", 2, "--network app")
 	s.ok("node1", "shoal run -d --name plain --network app -- sleep 10000")
+	s.ok("node2", "shoal run -d --name far --network app -- sleep 10000")
 	t.Cleanup(s.outside("8099"))
 	return s
 }
@@ -260,6 +261,7 @@ func (s site) dockerInside() {
 		}
 	}
 	s.gets("plain", "http://dind:8000/", "inside")
+	s.gets("far", "http://dind:8000/", "inside")
 	s.healthy("dind")
 	s.sh("dind", "docker rm -f box")
 }
@@ -303,7 +305,7 @@ func (s site) damaged() {
 	var tasks []string
 	for i, c := range cases {
 		s.debianTask(c.name, fmt.Sprintf("--network app %s -p %d:80 -v %s:/tools", netAdmin, 8101+i, bin), "/tools/whoami")
-		s.gets("plain", "http://"+c.name+"/", "host")
+		s.gets("far", "http://"+c.name+"/", "host")
 		s.sh(c.name, "%s", c.script)
 		tasks = append(tasks, c.name)
 	}
@@ -329,13 +331,15 @@ func (s site) damaged() {
 	s.sh("down", `ip addr flush dev eth0; ip link add br0 up type bridge; ip link set eth0 master br0 up
 		ip addr add %s/32 dev br0; ip route add default via 169.254.1.1 dev br0 onlink`, addr)
 	s.gets("plain", "http://down/", "host")
+	s.gets("far", "http://down/", "host")
+	s.fair("its port", s.outsideLoad("-n", "2", "http://"+s.addrOf("node1")+":8101/"), 1)
 	s.gets("down", "http://web/", "host")
 	s.healthy("down")
 	s.ok("node1", "shoal trace plain down:80")
 	s.ok("node1", "shoal trace down web:80")
 	// Or be restarted.
 	s.ok("node1", "shoal restart -t 0 deleted")
-	s.gets("plain", "http://deleted/", "host")
+	s.gets("far", "http://deleted/", "host")
 }
 
 // ownReplica: a replica that only forwards gets connections, and svc ps says when it has cut itself off.
@@ -344,6 +348,7 @@ func (s site) ownReplica() {
 	s.ok("node1", "shoal svc create --name relay --constraint node.name==node1 --network app %s --sysctl net.ipv4.ip_forward=1 --stop-grace-period 1ms %s debian:1 sh -ec '%s'", netAdmin, withUsr, script)
 	s.Cleanup(func() { s.on("node1", "shoal", "svc", "rm", "relay") })
 	s.gets("plain", "http://relay/", "172.30.0.1")
+	s.gets("far", "http://relay/", "172.30.0.1")
 	s.sh(s.running("relay")[0].Name, "ip link set eth0 down")
 	s.eventually(time.Minute, func() error {
 		for _, c := range [][2]string{{"node1", "shoal svc ps relay"}, {"node2", "shoal doctor"}} {
@@ -398,12 +403,16 @@ s.bind(('$from', 0)); s.sendto(bytes(100), ('%[3]s', 9))"; done; done`, addrOf("
 // withoutIPv6: a container can switch IPv6 off on a network that has it.
 func (s site) withoutIPv6() {
 	s.ok("node1", "shoal net create --subnet 10.75.0.0/24 --subnet fd75::/64 both")
-	s.ok("node1", "shoal run -d --name asks --network both -- sleep 10000")
-	for name, sysctl := range map[string]string{"off": "all", "eth": "eth0", "loop": "lo"} {
-		s.ok("node1", "shoal svc create --name %s --constraint node.name==node1 --network both --sysctl net.ipv6.conf.%s.disable_ipv6=1 %s --mount type=bind,source=%s,target=/tools debian:1 /tools/whoami",
-			name, sysctl, withUsr, bin)
-		s.gets("asks", "http://"+name+"/", "host")
+	s.ok("node2", "shoal run -d --name asks --network both -- sleep 10000")
+	for i, c := range [][2]string{{"off", "all"}, {"eth", "eth0"}, {"loop", "lo"}} {
+		port := fmt.Sprint(8075 + i)
+		s.ok("node1", "shoal svc create --name %s --constraint node.name==node1 --network both -p %s:80 --sysctl net.ipv6.conf.%s.disable_ipv6=1 %s --mount type=bind,source=%s,target=/tools debian:1 /tools/whoami",
+			c[0], port, c[1], withUsr, bin)
+		s.fromAfar(c[0], "both", port)
 	}
+	s.debianTask("lone", "--network both --sysctl net.ipv6.conf.all.disable_ipv6=1 -v "+bin+":/tools", "/tools/whoami")
+	s.gets("asks", "http://lone/", "host")
+	s.ok("node1", "shoal exec lone ping -c 1 -W 5 asks")
 	s.repairsRan()
 	for name, v6 := range map[string]bool{"off": false, "eth": false, "loop": true} {
 		task := s.running(name)[0].Name
@@ -416,4 +425,5 @@ func (s site) withoutIPv6() {
 		s.healthy(name)
 	}
 	s.ok("node1", "shoal doctor")
+	s.ok("node2", "shoal doctor")
 }

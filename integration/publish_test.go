@@ -125,6 +125,8 @@ func TestPublishModes(t *testing.T) {
 			}
 		}
 	}
+	s.fromAfar("loc", "app")
+	s.fromAfar("hst", "app")
 	for n, want := range map[string]string{"node1": "503", "node2": "200", "node3": "503"} {
 		if got, _ := s.client("curl", "-sk", "-o", "/dev/null", "-w", "%{http_code}", "https://"+s.addrOf(n)+":2377/health/8090"); got != want {
 			t.Errorf("health of port 8090 on %s: %s, want %s", n, got, want)

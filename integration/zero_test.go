@@ -13,8 +13,7 @@ func testNoRequestIsLost(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app -p 8080:80 --constraint node.role==manager --update-monitor 1s --rollback-monitor 1s --env V=1")
 	loads := map[string]string{
-		// Questions wait while the client's agent restarts, which takes seconds on a busy machine.
-		"name":      "--network app --dns-option timeout:10 --dns-option attempts:1 -- %s/load -timeout 10s http://web/",
+		"name":      "--network app -- %s/load http://web/",
 		"vip":       "--network app -- %s/load http://" + s.vip("web"),
 		"vipkept":   "--network app -- %s/load -keepalive http://" + s.vip("web"),
 		"port":      "--network host -- %s/load http://172.30.0.1:8080/",

@@ -128,7 +128,7 @@ declare -A topics=(
   [containers]='backup container examples image inside isolation outlive ownnet registry volume volumemove'
   [data]='data datamembers dataunpinned'
   [docker]='differential docker dockernode dockerterminal'
-  [faults]='calm chaos files large service'
+  [faults]='calm chaos files large names readdress service'
   [network]='attack causes compare fastpath firewalladvice flood sockets'
   [routes]='canary proxy routecerts'
 )
@@ -214,6 +214,9 @@ suite_vm() {
     'runtime/volume:TestNFS TestCIFS'
 }
 
+# What production.md advises, on IPVS. CI runs it for each change of the data plane.
+suite_advised() { slow guests advised 'integration:TestAdvisedSetUp' --; }
+
 # vm-long:cluster runs the tests of clusters with IPVS, and vm-long:rest the others.
 suite_vm-long() {
   local part
@@ -257,7 +260,7 @@ suite_kernels() {
   done
 }
 
-# guests LABEL JOB... -- JOB... runs two guests at the same time. Their tests lack the race detector, whose cost
+# guests LABEL JOB... -- JOB... runs two guests at the same time, or one if no job follows. Their tests lack the race detector, whose cost
 # would come on top of emulation's.
 guests() {
   local label=$1 job first=()
@@ -270,6 +273,7 @@ guests() {
   done
   finish # no linter runs beside a guest
   while [ "$1" != -- ]; do first+=("$1"); shift; done
+  [ $# -gt 1 ] || { guest "$label" "${first[@]}"; return; }
   beside guest "$label" "${first[@]}"
   guest "$label" "${@:2}"
   finish 1

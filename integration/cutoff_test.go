@@ -1,0 +1,125 @@
+package integration
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// nodesOf returns the nodes of a service's running replicas, sorted.
+func (s site) nodesOf(service string) (names []string) {
+	s.Helper()
+	for _, t := range s.running(service) {
+		names = append(names, t.NodeName)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// oneCause waits until doctor on a node has one problem or warning that doesn't follow from another, with some texts.
+func (s site) oneCause(node string, texts ...string) {
+	s.Helper()
+	s.eventually(slow(30*time.Second), func() error {
+		out := s.on(node, "shoal", "doctor").out
+		causes := slices.DeleteFunc(strings.Split(out, "\n"), func(l string) bool {
+			return !strings.HasPrefix(l, "problem") && !strings.HasPrefix(l, "warning") || strings.Contains(l, "'shoal node promote")
+		})
+		if len(causes) != 1 || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(causes[0], text) }) {
+			return fmt.Errorf("doctor on %s, want one finding with %q:\n%s", node, texts, out)
+		}
+		return nil
+	})
+}
+
+// awaitHealthy waits until doctor has no problem on any node.
+func (s site) awaitHealthy() {
+	s.Helper()
+	for _, n := range s.Nodes() {
+		s.eventually(slow(30*time.Second), func() error {
+			if r := s.on(n.Name, "shoal", "doctor"); r.code != 0 {
+				return fmt.Errorf("doctor on %s:\n%s%s", n.Name, r.out, r.err)
+			}
+			return nil
+		})
+	}
+}
+
+// testCutOffNode: a node whose firewall drops VXLAN gets no replica while another fits, also if it had no task before,
+// so that nobody knew.
+func testCutOffNode(t *testing.T, s site) {
+	s.ok("node1", "shoal net create app")
+	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1d")
+	s.whoami("web", 1, "--network app -p 8080:80 --update-monitor 200ms --constraint node.name==node2")
+	s.ok("node3", "nft 'table inet cut { chain in { type filter hook input priority 0; udp dport 4789 drop; }; }'")
+	t.Cleanup(func() { s.on("node3", "nft", "delete table inet cut") })
+
+	st := &timeline{site: s}
+	stop := s.startLoad(ipvsRoute{name: "port", client: s.outsideNetns(), url: "http://" + s.addrOf("node1") + ":8080/"}, "-rate", "20")
+	st.run("shoal svc update --constraint-rm node.name==node2 --env-add V=2 web")
+	st.run("shoal svc scale web=3")
+	st.run("shoal svc rebalance web")
+	st.lostNothing("the port", stop(), 1)
+	if on := s.nodesOf("web"); len(on) != 3 || slices.Contains(on, "node3") {
+		t.Errorf("web runs on %v", on)
+	}
+	s.fair("by name", s.inTask("c", "-n 30 http://web/"), 3)
+	s.says("shoal node ls", "no data path to node1")
+	s.oneCause("node3", "4789")
+
+	// An update that leaves no other node stops nothing, and fails.
+	before := s.ok("node1", "shoal svc ps -q -f desired-state=running web")
+	s.ok("node1", "shoal svc update -d --constraint-add node.name==node3 web")
+	s.says("shoal svc ps --no-trunc web", "node3 has no data path to")
+	s.fair("while the update waits", s.inTask("c", "-n 30 http://web/"), 3)
+	s.ok("node1", "shoal svc rollback web")
+	if now := s.ok("node1", "shoal svc ps -q -f desired-state=running web"); now != before {
+		t.Errorf("the replicas were %s, and are %s", before, now)
+	}
+
+	// A service that fits nowhere else runs there, with a note.
+	s.whoami("own", 1, "--network app --constraint node.name==node3")
+	s.says("shoal svc ps --no-trunc own", "its node has no data path to")
+
+	s.ok("node3", "nft delete table inet cut")
+	s.awaitHealthy()
+	s.fromAfar("own", "app")
+	s.eventually(slow(20*time.Second), func() error {
+		s.ok("node1", "shoal svc rebalance web")
+		if on := s.nodesOf("web"); !slices.Contains(on, "node3") {
+			return fmt.Errorf("web runs on %v", on)
+		}
+		return nil
+	})
+}
+
+// testSmallUnderlay: IPv6 works above an underlay of 1280 bytes, for tasks that ran before, and for new ones.
+func testSmallUnderlay(t *testing.T, s site) {
+	s.ok("node1", "shoal net create --subnet 10.83.0.0/24 --subnet fd83::/64 old")
+	s.whoami("before", 1, "--network old --constraint node.name==node2")
+	s.ok("node1", "shoal run -d --name c --node node1 --network old -- sleep 1d")
+	set := func(mtu int) {
+		for _, n := range s.Nodes() {
+			s.ok(n.Name, "ip link set eth0 mtu %d", mtu)
+		}
+	}
+	set(1280)
+	t.Cleanup(func() { set(1500) })
+	s.ok("node1", "shoal net create --subnet 10.84.0.0/24 --subnet fd84::/64 app")
+	s.whoami("after", 1, "--network app --constraint node.name==node3 -p 8080:80")
+	s.ok("node1", "shoal net connect app c")
+	for _, version := range []string{"-4", "-6"} {
+		for _, service := range []string{"before", "after"} {
+			s.says("shoal exec c curl "+version+" -sm 5 -o /dev/null -w %{size_download} http://"+service+"/bytes/300000", "300000")
+			s.says("shoal exec c ping "+version+" -c 1 -W 2 -s 4000 tasks."+service, "4008 bytes from")
+		}
+	}
+	for _, host := range []string{s.addrOf("node1"), "[" + s.Nodes()[0].Addr6.String() + "]"} {
+		s.fair(host, s.outsideLoad("-n", "2", "http://"+host+":8080/"), 1)
+		if got := s.outsideOK("curl -sm 20 -o /dev/null -w %%{size_download} http://%s:8080/bytes/300000", host); got != "300000" {
+			t.Errorf("a download from %s has %s bytes", host, got)
+		}
+	}
+	s.awaitHealthy()
+}
