@@ -11,20 +11,21 @@ import (
 
 // TestAdvisedSetUp has what docs/production.md advises, on the data path that users' kernels choose: rules, encryption
 // and IPVS, with a floating address, a route, egress and a canary. All of it must work after an update, and after the
-// death of the node that holds the address.
+// death of the node that holds the address. The underlay has the smallest MTU, and the last node gets another address.
 func TestAdvisedSetUp(t *testing.T) {
 	if !inVM {
 		t.Skip("needs IPVS and WireGuard: runs in the guest")
 	}
-	s := own(t, "advised", lab.Options{Nodes: 3, Managers: 1})
+	s := own(t, "advised", lab.Options{Nodes: 3, Managers: 1, MTU: 1280})
 	_, vxlan, wireguard := s.tap("", false)
 	p := s.partner()
-	s.ok("node1", "shoal net create --opt encrypted --policy deny app")
+	s.ok("node1", "shoal net create --opt encrypted --policy deny --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal address create public %s", held4)
 	s.ok("node1", "shoal address move public node3")
 	s.whoami("web", 2, "--network app --hostname v1 -p public:8080:80 --route http://web.test:80 --allow-from client:80 "+
 		"--allow-from 172.30.0.0/24:80 --update-monitor 1s --constraint node.name!=node1")
-	s.ok("node1", "shoal svc create --name client --network app --egress public --listen-timeout 0 --constraint node.name==node1 -- sleep 1d")
+	s.ok("node1", "shoal svc create --name client --network app --egress public --allow-to web:80 --allow-to %s "+
+		"--constraint node.name==node1 -- sleep 1d", outsideAddr)
 	s.ok("node1", "shoal run -d --name stranger --node node1 --network app -- sleep 1d")
 
 	// works waits until the versions answer on every way, and checks the rules and the egress address.
@@ -57,10 +58,16 @@ func TestAdvisedSetUp(t *testing.T) {
 	if len(s.procNet(s.ovns("node3", "app"), "ip_vs_conn")) < 2 {
 		t.Error("IPVS has balanced no connection at the holder of the address")
 	}
+	if got := s.ok("node1", "shoal exec client.1 curl -6 -sm 60 -o /dev/null -w %%{size_download} http://web/bytes/50000"); got != "50000" {
+		t.Errorf("a download over IPv6 has %s bytes", got)
+	}
 	s.ok("node1", "shoal svc update --canary 50%% --hostname v2 web")
 	works("with a canary", "v1", "v2")
 	s.ok("node1", "shoal svc promote web")
 	works("after the update", "v2")
+
+	s.readdress("node2", 32)
+	s.says("shoal node ls", "ready active worker 172.30.0.32")
 
 	s.must(s.Kill(t.Context(), "node3"))
 	works("after the holder's death", "v2")

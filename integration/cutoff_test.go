@@ -2,10 +2,14 @@ package integration
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/lab"
 )
 
 // nodesOf returns the nodes of a service's running replicas, sorted.
@@ -92,6 +96,45 @@ func testCutOffNode(t *testing.T, s site) {
 		}
 		return nil
 	})
+}
+
+// testTakenVXLANPort: a node that can't set a network up gets no replica of it, and all nodes name the cause.
+func testTakenVXLANPort(t *testing.T, s site) {
+	s.ok("node1", "shoal net create app")
+	s.eventually(slow(20*time.Second), func() error { // the last test's networks may still have the port
+		return nl.Do(s.Nodes()[2].Netns, func() error {
+			taken, err := net.ListenUDP("udp4", &net.UDPAddr{Port: 4789})
+			if err == nil {
+				t.Cleanup(func() { _ = taken.Close() })
+			}
+			return err
+		})
+	})
+	s.whoami("web", 3, "--network app")
+	if on := s.nodesOf("web"); slices.Contains(on, "node3") {
+		t.Errorf("web runs on %v", on)
+	}
+	s.says("shoal node ls", "can't carry overlay networks: UDP port 4789 is in use")
+	for _, n := range []string{"node1", "node3"} {
+		s.oneCause(n, "UDP port 4789 is in use by another program")
+	}
+}
+
+// TestSmallIPv6Underlay: TCP over IPv6 works where the kernel can't fragment, and doctor names what doesn't.
+func TestSmallIPv6Underlay(t *testing.T) {
+	t.Parallel()
+	s := own(t, "small", lab.Options{Nodes: 2, Managers: 1, IP: lab.IPv6, MTU: 1280})
+	s.ok("node1", "shoal net create --subnet fd85::/64 six")
+	s.whoami("web", 1, "--network six --constraint node.name==node2 -p 8080:80")
+	const download = "curl -sm 20 -o /dev/null -w %%{size_download} http://%s/bytes/300000"
+	for _, got := range []string{
+		s.ok("node1", "shoal run --rm --network six -- "+download, "web"), s.outsideOK(download, "["+s.addrOf("node1")+"]:8080"),
+	} {
+		if got != "300000" {
+			t.Errorf("a download has %s bytes", got)
+		}
+	}
+	s.awaitDoctorSays("node2", "MTU of 1280 is too small for IPv6 on network six")
 }
 
 // testSmallUnderlay: IPv6 works above an underlay of 1280 bytes, for tasks that ran before, and for new ones.

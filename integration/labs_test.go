@@ -71,6 +71,7 @@ func TestManagerAndTwoWorkers(t *testing.T) {
 	run := inTurns(t, "trio", lab.Options{Nodes: 3, Managers: 1})
 	run("BalancingInSockets", testBalancingInSockets)
 	run("CutOffNode", testCutOffNode)
+	run("TakenVXLANPort", testTakenVXLANPort)
 	run("Trace", testTrace)
 	run("RouteCertificates", testRouteCertificates) // changes the proxy's settings
 	run("Snapshot", testSnapshot)                   // adds a manager

@@ -118,6 +118,22 @@ func TestAPortMovesToAnotherNetwork(t *testing.T) {
 	s.fromAfar("web", "second", "8080")
 }
 
+// TestAClientMovesToAnotherNetwork: its names lead to the new network only when it is there.
+func TestAClientMovesToAnotherNetwork(t *testing.T) {
+	s := shared(t)
+	s.ok("node1", "shoal net create first")
+	s.ok("node1", "shoal net create second")
+	s.whoami("web", 1, "--network first --network second --constraint node.name==node2")
+	s.ok("node1", "shoal svc create --name front --network first --constraint node.name==node3 -- sleep 1d")
+	l := s.under("front.1", 4, func() {
+		s.ok("node1", "shoal svc update --network-rm first --network-add second front")
+		s.ok("node1", "shoal svc rollback front")
+	})
+	if l.Failed > 0 || len(l.Clients) < 2 {
+		t.Errorf("%+v", l)
+	}
+}
+
 // TestARuleWithThePublishedPort: such a rule admits nobody, and the commands say so.
 func TestARuleWithThePublishedPort(t *testing.T) {
 	s := shared(t)

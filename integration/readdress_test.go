@@ -58,13 +58,23 @@ func (s site) webOnEachNode() {
 func testAnotherAddress(t *testing.T, s site) {
 	s.webOnEachNode()
 	ids, tasks := s.nodeIDs(), s.ok("node1", "shoal svc ps -q web")
+	s.ok("node1", "shoal run -d --name c --node node3 --add-host gw:host-gateway -- sleep 1d")
 	s.readdress("node3", 33)
 	s.settled(ids)
+	s.says("shoal exec c getent hosts gw host.shoal.internal", "172.30.0.33 gw 172.30.0.33 host.shoal.internal")
+	s.says("shoal exec c dig +short host.shoal.internal", "172.30.0.33")
 	s.readdress("node1", 31)
 	s.settled(ids)
 	if now := s.ok("node1", "shoal svc ps -q web"); now != tasks {
 		t.Errorf("the replicas were %s, and are %s", tasks, now)
 	}
+
+	// The command for a join has the new address.
+	s.ok("node2", "shoal leave")
+	_, join, _ := strings.Cut(s.ok("node1", "shoal token show worker"), "\n\n")
+	s.ok("node2", "%s", join)
+	s.awaitRunning("web", 3)
+	ids = s.nodeIDs()
 
 	// Without another address there is one finding.
 	s.ok("node2", "ip addr del %s/24 dev eth0", s.addrOf("node2"))

@@ -99,6 +99,9 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 
 	s.Add(Namespace{n.ns, n.ID})
 	filter := Filter{Netns: n.ns, Subnets: Prefixes(n.Subnets), Out: out}
+	if carried := self.MTU - sn.Overhead(v.Underlay.Addr); self.MTU > 0 && sn.Driver != spec.DriverBridge && sn.DeviceMTU(carried) > carried {
+		filter.MSS6 = max(carried, spec.MinMTU) - tcp6Headers
+	}
 	if !sn.ICC() {
 		var gws []netip.Prefix
 		for _, g := range n.Gateways {
@@ -318,6 +321,9 @@ func (s *State) addFirst(o Object) {
 // metric6 is the kernel's default metric of IPv6 routes (IP6_RT_PRIO_USER,
 // linux/ipv6_route.h); 0 stands for it in requests, but not in answers.
 const metric6 = 1024
+
+// tcp6Headers is the length of the headers of IPv6 and TCP, in bytes.
+const tcp6Headers = 40 + 20
 
 // PathOwner is who the objects of spec.PathNetwork are for.
 const PathOwner = "VXLAN probes failed"

@@ -119,6 +119,8 @@ type Filter struct {
 	// Alone: tasks can't reach each other; of the subnets only these addresses,
 	// Prefixes(…) of the gateways, are for them. "": they can.
 	Alone string
+	// MSS6 limits the segments of TCP over IPv6, where the devices take more than the underlay carries; 0: no limit.
+	MSS6  int
 	Fault string // observed only
 }
 

@@ -30,7 +30,7 @@ const (
 // Codes of nodes that are cut off. [Text] makes what follows the node's name.
 const (
 	NoPath      = "no-path"      // Detail: the other nodes
-	NoNetwork   = "no-network"   // Network, Detail: it can't be set up
+	NoNetwork   = "no-network"   // Network, Detail: it can't be set up; without Network, none can
 	AddressLost = "address-lost" // Address, and in a finding Node
 )
 

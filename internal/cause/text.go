@@ -47,6 +47,9 @@ func Headline(c spec.Cause) string {
 	case NoPath:
 		return "has no data path to " + c.Arg(Detail)
 	case NoNetwork:
+		if c.Arg(Network) == "" {
+			return "can't carry overlay networks: " + c.Arg(Detail)
+		}
 		return "can't carry network " + c.Arg(Network) + ": " + c.Arg(Detail)
 	case AddressLost:
 		return "has lost its address " + c.Arg(Address)

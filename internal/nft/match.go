@@ -110,6 +110,13 @@ func L4Proto(p byte) Rule {
 	return Of(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{p}})
 }
 
+// LimitMSS lowers the option of a TCP packet that announces the longest segment.
+func LimitMSS(bytes uint16) Rule {
+	const option, offset = 2, 2 // RFC 9293 section 3.2
+	return Of(&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, bytes)},
+		&expr.Exthdr{SourceRegister: 1, Op: expr.ExthdrOpTcpopt, Type: option, Offset: offset, Len: 2})
+}
+
 // LoadSrc loads the source address of the IP header (RFC 791, RFC 8200) into a register.
 func LoadSrc(v6 bool, reg uint32) expr.Any {
 	if v6 {

@@ -157,6 +157,9 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 		r(nft.IIF(task), nft.OIF(vx), nft.Accept),
 		r(nft.IIF(vx), nft.OIF(task), nft.Accept),
 	}
+	if o.MSS6 > 0 {
+		forward = slices.Insert(forward, 0, r(nft.NFProto(true), nft.L4Proto(unix.IPPROTO_TCP), nft.LimitMSS(uint16(o.MSS6))))
+	}
 	rs := nft.Ruleset{Family: filterTable.Family, Name: filterTable.Name, Sets: guardSets()}
 	if o.Out {
 		forward = append(forward,

@@ -269,7 +269,7 @@ func (d *Dataplane) Apply(ctx context.Context, rop reconcile.Op) error {
 func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 	switch o := op.Target.(type) {
 	case overlay.Underlay:
-		return fmt.Errorf("no device of this machine has the address %s that this node joined with: restore the address, or leave the cluster and join again with another --advertise-addr (behind a NAT: --listen-addr)", o.Addr)
+		return fmt.Errorf("no device of this machine has the address %s that this node joined with: restore the address, or restart the agent with --advertise-addr and another address of this machine", o.Addr)
 	case overlay.Sandbox:
 		return d.putSandbox(o)
 	case overlay.Forwarding:

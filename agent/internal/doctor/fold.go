@@ -43,6 +43,11 @@ func (f found) explains(effect found) bool {
 		return sameNodes && is(cause.ManagersDown, cause.PathBlocked, cause.TunnelsSilent)
 	case cause.PathBlocked:
 		return sameNodes && is(cause.TunnelsSilent, cause.PathBlocked) && f.problem
+	case cause.NoNetwork:
+		if len(f.nodes) > 0 {
+			return sameNodes && is(cause.PathBlocked)
+		}
+		return is(cause.PathBlocked) || effect.check != "dns" && is(cause.SetupFailed)
 	case cause.SetupFailed: // the other planes work in the overlay's namespaces
 		return f.check == "overlay" && effect.check != "dns" && is(cause.SetupFailed)
 	}

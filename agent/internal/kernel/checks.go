@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/reconcile/objects"
 )
 
 // processPlanes names the targets of the planes that change nothing in the kernel.
@@ -18,11 +21,14 @@ var processPlanes = map[string]string{"dns": "name server"}
 // CheckPlanes reports whether the kernel is as each plane wants it.
 func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report) {
 	for _, p := range k.Data.Planes() {
-		failed, first := 0, ""
+		failed, first, code := 0, "", cause.SetupFailed
 		for _, o := range p.Status() {
 			if o.Phase == reconcile.Failed {
 				if failed++; failed == 1 {
-					first = o.Object + ": " + o.Err
+					first = strings.Replace(o.Object, overlay.PathOwner, "the probes of other nodes", 1) + ": " + o.Err
+				}
+				if p.Name() == "overlay" && (o.Owner.Kind == objects.Network || o.Owner.Kind == overlay.PathOwner) {
+					code = cause.NoNetwork
 				}
 			}
 			r.AddObject(&shoalv1.DoctorResponse_Object{Reconciler: p.Name(), Object: o.Object, Phase: string(o.Phase),
@@ -32,7 +38,7 @@ func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report
 			if failed > 1 {
 				first += fmt.Sprintf(" (and %d more)", failed-1)
 			}
-			r.Add(p.Name(), doctor.Error("can't set up "+first, "").Because(cause.SetupFailed, cause.Detail, p.Name()))
+			r.Add(p.Name(), doctor.Error("can't set up "+first, "").Because(code, cause.Detail, p.Name()))
 		} else {
 			target := cmp.Or(processPlanes[p.Name()], "kernel")
 			r.Add(p.Name(), doctor.OK(fmt.Sprintf("the %s is up to date; the last pass took %s", target, p.Last().Elapsed.Round(time.Microsecond))))

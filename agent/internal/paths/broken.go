@@ -74,6 +74,16 @@ func (b *broken) update(v *spec.View, failed []reconcile.ObjectStatus, noTunnels
 	return out
 }
 
+// noVXLAN returns a fault of all networks if not even the probes can be set up.
+func noVXLAN(failed []reconcile.ObjectStatus) []*shoalv1.ReportRequest_Fault {
+	for _, o := range failed {
+		if o.Owner.Kind == overlay.PathOwner && essential(o.Failure) {
+			return []*shoalv1.ReportRequest_Fault{{Cause: api.Cause(cause.Bounded(cause.New(cause.NoNetwork, cause.Detail, o.Err)))}}
+		}
+	}
+	return nil
+}
+
 // essential reports whether a failure keeps a network from working. What can't be removed doesn't.
 func essential(f *reconcile.Failure) bool {
 	if f == nil {

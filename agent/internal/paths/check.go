@@ -57,7 +57,8 @@ func (w *Watcher) CheckFar(_ context.Context, n *doctor.Node, r *doctor.Report) 
 	}
 	for _, other := range n.Cluster().Nodes {
 		if why := api.ToCause(other.GetCutOff().GetCause()); why.Code == cause.NoNetwork && other.GetId() != n.Self.NodeID {
-			r.Add("paths", doctor.Warn(other.GetName()+" "+cause.Text(why), "run 'shoal doctor' there").Because(cause.NoNetwork))
+			r.Add("paths", doctor.Warn(other.GetName()+" "+cause.Text(why), "run 'shoal doctor' there").
+				Because(cause.NoNetwork, cause.Nodes, cause.List(other.GetName())))
 		}
 	}
 }

@@ -150,4 +150,27 @@ func (w *Watcher) tryMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPe
 func (w *Watcher) CheckMTU(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
 	_, sizes := w.tryMTU(ctx, func(p spec.Peer) bool { return w.paths.works(p.ID) })
 	r.Add("mtu", sizes...)
+	if v := w.cfg.View(); v != nil {
+		r.Add("mtu", tooSmallFor6(v)...)
+	}
+}
+
+// tooSmallFor6 warns of networks whose shortest IPv6 packets don't fit into the underlay. Linux fragments no VXLAN over IPv6.
+func tooSmallFor6(v *spec.View) []doctor.Finding {
+	self, _ := v.Peer(v.Self)
+	carried := self.MTU - spec.VXLANOverhead(v.Underlay.Addr)
+	var names []string
+	needed := carried
+	for _, n := range v.Networks {
+		if n.Driver == spec.DriverOverlay && !n.Encrypted && n.DeviceMTU(carried) > carried {
+			names, needed = append(names, n.Name), n.DeviceMTU(carried)
+		}
+	}
+	if len(names) == 0 || self.MTU == 0 || !v.Underlay.Addr.Is6() {
+		return nil
+	}
+	return []doctor.Finding{doctor.Warn(
+		fmt.Sprintf("this node's MTU of %d is too small for IPv6 on network %s: TCP works, but other IPv6 packets of more than %d bytes are lost",
+			self.MTU, spec.Few(names), carried),
+		fmt.Sprintf("raise the MTU between the nodes to %d, or use an encrypted network", self.MTU+needed-carried))}
 }

@@ -75,6 +75,9 @@ func (w *Watcher) Probed(ctx context.Context) error {
 func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 	req.Broken = append(req.Broken, w.broken.update(w.cfg.View(), w.cfg.Failed(), w.tunnelsFail(), time.Now())...)
 	dark, _ := w.paths.dark()
+	if len(dark) > 0 {
+		req.Broken = append(req.Broken, noVXLAN(w.cfg.Failed())...)
+	}
 	for _, d := range dark {
 		req.DarkPeers = append(req.DarkPeers, d.id)
 	}

@@ -78,7 +78,7 @@ func (r *runner) heed(t spec.Task) bool {
 	changed := r.task.Name != t.Name || !reflect.DeepEqual(r.task.Attachments, t.Attachments)
 	r.task.Name, r.task.Attachments, r.task.Ports = t.Name, t.Attachments, t.Ports
 	changed = r.heedBackend(t) || changed
-	r.cfg.DNS.Update(r.asker())
+	r.resolveAs(spec.Task{})
 	r.kick()
 	return changed
 }

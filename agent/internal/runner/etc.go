@@ -1,11 +1,16 @@
 package runner
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -78,4 +83,23 @@ func hosts(t spec.Task, node netip.Addr) []byte {
 		}
 	}
 	return []byte(b.String())
+}
+
+// renameNode updates the names of the node in a task's hosts file, which an earlier agent may have written.
+func (r *runner) renameNode(ctx context.Context, t spec.Task) {
+	node := r.cfg.HostAddr
+	addrs := map[string][]netip.Addr{spec.HostName: {node}}
+	for _, h := range t.Spec.ExtraHosts {
+		if name, addr, err := spec.ParseExtraHost(h); err == nil && name != hostname(t) && !addr.IsLoopback() {
+			addrs[name] = append(addrs[name], cmp.Or(addr, node))
+		}
+	}
+	maps.DeleteFunc(addrs, func(_ string, of []netip.Addr) bool { return !slices.Contains(of, node) })
+	for _, id := range append([]string{r.id}, r.sharers()...) {
+		for name, of := range addrs {
+			if err := r.rt.SetHosts(ctx, id, name, of); err != nil && !errors.Is(err, runtime.ErrNotFound) {
+				r.log.Error("can't update a task's /etc/hosts", "task", t.Name, "id", id, "error", err)
+			}
+		}
+	}
 }

@@ -33,11 +33,34 @@ func (r *runner) serveDNS(ctx context.Context, port uint16) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.dnsPort = port
+	r.dnsPort, r.resolves = port, lastChange(r.task)
 	if err := r.cfg.DNS.Serve(r.asker(), pc, ln); err != nil {
 		return fmt.Errorf("name server of task %s: %w", r.task.Name, err)
 	}
 	return nil
+}
+
+// lastChange returns the number of the last change of a task's networks.
+func lastChange(t spec.Task) (n uint64) {
+	for _, a := range t.Attachments {
+		n = max(n, a.Joined, a.Leaving)
+	}
+	return n
+}
+
+// joining reports whether the task has a network whose names it doesn't get yet. Tasks.mu is held.
+func (r *runner) joining() bool {
+	return slices.ContainsFunc(r.task.Attachments, func(a spec.Attachment) bool { return a.Leaving == 0 && a.Joined > r.resolves })
+}
+
+// resolveAs gives the task the names of the networks that t has. It must be wired to them, or names would lead nowhere.
+// Tasks.mu is held.
+func (r *runner) resolveAs(t spec.Task) {
+	r.resolves = max(r.resolves, lastChange(t))
+	if !r.joining() {
+		r.resolves = max(r.resolves, lastChange(r.task))
+	}
+	r.cfg.DNS.Update(r.asker())
 }
 
 // asker returns what the task may ask for, from its attachments. Tasks.mu is held.
@@ -46,7 +69,7 @@ func (r *runner) asker() names.Task {
 	a := names.Task{ID: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, Port: r.dnsPort, NDots: ndots(t.Spec.DNSOptions),
 		NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker}
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
-		if at.Leaving != 0 {
+		if at.Joined > r.resolves || at.Leaving != 0 && at.Leaving <= r.resolves {
 			continue
 		}
 		a.Networks = append(a.Networks, at.Network)

@@ -21,7 +21,7 @@ type hostsLine struct {
 // detachRetry is the wait between tries to take a task off a network.
 const detachRetry = time.Second
 
-// lastRequests is how long a replica keeps a network after the last node has stopped sending to it.
+// lastRequests is how long a task keeps a network after the last new connection there.
 const lastRequests = 500 * time.Millisecond
 
 // detach takes the task off the networks that it is leaving, while it runs: no
@@ -33,12 +33,12 @@ func (r *runner) detach(ctx context.Context) bool {
 	for _, a := range r.task.Attachments {
 		leaving = max(leaving, a.Leaving)
 	}
-	t, done, served := r.task, leaving <= r.detached, r.serves()
+	t, done, served := r.task, leaving <= r.detached, r.serves() || r.joining()
 	r.mu.Unlock()
 	if done {
 		return true
 	}
-	if served { // published ports may have to move, and the other networks must be ready for them
+	if served { // its published ports and its own connections move to the other networks, which must be ready
 		r.node.Publish()
 		if err := r.whileWanted(ctx, takeTimeout, func(ctx context.Context) error {
 			return cmp.Or(r.node.Wired(ctx, t), r.node.Settled(ctx))
@@ -46,7 +46,10 @@ func (r *runner) detach(ctx context.Context) bool {
 			r.log.Warn("disconnecting a replica before every node reaches it on its other networks", "task", t.Name, "error", err)
 		}
 	}
-	r.set(func() { r.yielded = leaving })
+	r.set(func() {
+		r.yielded = leaving
+		r.resolveAs(t)
+	})
 	err := r.whileWanted(ctx, DrainTimeout, r.node.Settled)
 	if err == nil && served {
 		r.waitUnless(ctx, lastRequests)
@@ -96,6 +99,9 @@ func (r *runner) rewire(ctx context.Context) bool {
 			}
 		}
 		joins, netns := target > r.detached, r.sandbox != nil
+		if told >= target && r.joining() { // it got the network while it started
+			r.resolveAs(t)
+		}
 		r.mu.Unlock()
 		// The task's own name stands for the addresses that it has now, and for
 		// what the user wants it to.
@@ -106,6 +112,9 @@ func (r *runner) rewire(ctx context.Context) bool {
 				}
 				on = append(on, addr)
 			}
+		}
+		if netns && r.named == nil && r.cfg.HostMoved {
+			r.renameNode(ctx, t)
 		}
 		if name := hostname(t); netns && (r.named == nil || r.named.name != name || !slices.Equal(r.named.addrs, on)) {
 			for _, id := range append([]string{r.id}, r.sharers()...) {
@@ -123,6 +132,7 @@ func (r *runner) rewire(ctx context.Context) bool {
 		r.node.Publish()
 		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.node.Wired(ctx, t) })
 		if err == nil && joins {
+			r.set(func() { r.resolveAs(t) })
 			r.noteWired(target, false)
 			// Whoever connected it expects it to be found.
 			if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {

@@ -32,6 +32,7 @@ type runner struct {
 	stopDocker context.CancelFunc
 	detached   uint64 // attachments that left up to this version are off the network
 	yielded    uint64 // those up to this version take no new connections
+	resolves   uint64 // the change of its networks up to which its names follow
 	lingers    bool   // it took connections until it was told to stop
 	probed     bool   // the paths to other nodes are known; only tell uses it
 	fit        fitness

@@ -77,9 +77,11 @@ type Node interface {
 type Config struct {
 	Runtime  runtime.Runtime
 	DNS      NameServer
-	Instance string          // prefix of the names of namespaces
-	HostAddr netip.Addr      // of this node, for host.shoal.internal
-	Search   func() []string // returns the node's search domains
+	Instance string     // prefix of the names of namespaces
+	HostAddr netip.Addr // of this node, for host.shoal.internal
+	// HostMoved is set if the node has had another HostAddr.
+	HostMoved bool
+	Search    func() []string // returns the node's search domains
 	// Probed waits until it is known which nodes this one reaches. It may be nil.
 	Probed func(context.Context) error
 	// Count reads a task's counters before its namespace is removed. It may be nil.
