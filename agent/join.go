@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
@@ -32,7 +33,14 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	}
 	defer a.mu.Unlock()
 	if req.Msg.GetRejoin() {
-		return rejoin(ctx, a.current(), req.Msg.GetRemote())
+		m := a.current()
+		if m == nil || m.self.Get().Solo {
+			return nil, apierr.Precondition("this node is in no cluster, or hasn't started: see 'shoal doctor', or join with a token")
+		}
+		if err := rejoin(ctx, m.finder, req.Msg.GetRemote()); err != nil {
+			return nil, err
+		}
+		return connect.NewResponse(&shoalv1.JoinResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node())}), nil
 	}
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
@@ -183,19 +191,16 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: ident.Cluster.ID, Node: joined}), nil
 }
 
-// rejoin tells a member, which may be nil, where one of its managers is now.
-func rejoin(ctx context.Context, m *member, remote string) (*connect.Response[shoalv1.JoinResponse], error) {
-	if m == nil || m.self.Get().Solo {
-		return nil, apierr.Precondition("this node is in no cluster, or hasn't started: see 'shoal doctor', or join with a token")
-	}
+// rejoin tells the node where one of its managers is now.
+func rejoin(ctx context.Context, finder *address.Finder, remote string) error {
 	remote, err := managerAddr(remote)
 	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+		return connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	if err := m.finder.Ask(ctx, remote); err != nil {
-		return nil, apierr.Precondition("%w", err)
+	if err := finder.Ask(ctx, remote); err != nil {
+		return apierr.Precondition("%w", err)
 	}
-	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node())}), nil
+	return nil
 }
 
 func port(hostport string) string {

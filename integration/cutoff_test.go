@@ -114,7 +114,7 @@ func testTakenVXLANPort(t *testing.T, s site) {
 	if on := s.nodesOf("web"); slices.Contains(on, "node3") {
 		t.Errorf("web runs on %v", on)
 	}
-	s.says("shoal node ls", "can't carry overlay networks: UDP port 4789 is in use")
+	s.says("shoal node ls", "can't carry ", "UDP port 4789 is in use")
 	for _, n := range []string{"node1", "node3"} {
 		s.oneCause(n, "UDP port 4789 is in use by another program")
 	}

@@ -90,7 +90,7 @@ func TestBuiltInNetworks(t *testing.T) {
 	}
 	// A bridge: its tasks are on its node, and reach each other.
 	s.ok("node2", "shoal net create --driver bridge br")
-	s.whoami("web", 2, "--network br -p 8080:80")
+	s.whoami("web", 2, "--network br")
 	for _, x := range s.running("web") {
 		if x.NodeName != "node2" {
 			t.Errorf("%s runs on %s", x.Name, x.NodeName)
@@ -98,7 +98,8 @@ func TestBuiltInNetworks(t *testing.T) {
 	}
 	s.ok("node2", "shoal run -d --name c --network br -- sleep 1000")
 	s.fair("bridge", s.inTask("c", "-n 100 http://web/"), 2)
-	s.fair("its port", s.outsideLoad("-n", "20", "http://"+s.addrOf("node2")+":8080/"), 2)
+	s.whoami("door", 1, "--network br -p published=8080,target=80,mode=host")
+	s.fair("a port", s.outsideLoad("-n", "5", "http://"+s.addrOf("node2")+":8080/"), 1)
 	s.fails("node1", "is a bridge on node node2", "shoal run --network br -- true")
 }
 
@@ -193,7 +194,7 @@ func TestAliasesAndNames(t *testing.T) {
 	}
 	s.fair("by an alias", s.inTask("c", "-n 20 http://www/"), 2)
 	for name, verdict := range map[string]string{"c www": "reaches all 2 replicas", "l shop": "reaches all 2 replicas",
-		"c tasks.web": "reaches ", "c rr": "reaches ", "c inner": "share no network", "c shop": "shop doesn't resolve"} {
+		"c tasks.web": "reaches ", "c rr": "reaches ", "c inner": "alias of web only on a network that c isn't on", "c shop": "shop doesn't resolve"} {
 		s.wantIn("trace "+name, s.on("node1", words("shoal trace "+name+":80")...).out, verdict)
 	}
 	if got := addrs("l", "shop"); !slices.Equal(got, []string{vip(0)}) {

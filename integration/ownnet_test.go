@@ -137,7 +137,7 @@ func forOwnNetworks(t *testing.T, s site) site {
 	s.ok("node1", "shoal net create other")
 	s.whoami("web", 2, "--network app")
 	s.ok("node1", "shoal run -d --name plain --network app -- sleep 10000")
-	s.ok("node2", "shoal run -d --name far --network app -- sleep 10000")
+	s.ok("node1", "shoal run -d --name far --node node2 --network app -- sleep 10000")
 	t.Cleanup(s.outside("8099"))
 	return s
 }
@@ -403,7 +403,7 @@ s.bind(('$from', 0)); s.sendto(bytes(100), ('%[3]s', 9))"; done; done`, addrOf("
 // withoutIPv6: a container can switch IPv6 off on a network that has it.
 func (s site) withoutIPv6() {
 	s.ok("node1", "shoal net create --subnet 10.75.0.0/24 --subnet fd75::/64 both")
-	s.ok("node2", "shoal run -d --name asks --network both -- sleep 10000")
+	s.ok("node1", "shoal run -d --name asks --node node2 --network both -- sleep 10000")
 	for i, c := range [][2]string{{"off", "all"}, {"eth", "eth0"}, {"loop", "lo"}} {
 		port := fmt.Sprint(8075 + i)
 		s.ok("node1", "shoal svc create --name %s --constraint node.name==node1 --network both -p %s:80 --sysctl net.ipv6.conf.%s.disable_ipv6=1 %s --mount type=bind,source=%s,target=/tools debian:1 /tools/whoami",

@@ -79,7 +79,11 @@ func testAnotherAddress(t *testing.T, s site) {
 	// Without another address there is one finding.
 	s.ok("node2", "ip addr del %s/24 dev eth0", s.addrOf("node2"))
 	s.oneCause("node2", "no longer has the address "+s.addrOf("node2"))
-	s.readdress("node2", 32)
+
+	// The manager and a worker move at once, back to where the lab's other tests expect them.
+	for i, n := range nodes {
+		s.readdress(n, byte(i+1))
+	}
 	s.settled(ids)
 }
 

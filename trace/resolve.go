@@ -44,17 +44,24 @@ func (c Cluster) named(name string, addrs []string) end {
 	return first
 }
 
-// aliased returns the ID of a service or single task that has an alias on any network, or "".
-func (c Cluster) aliased(name string) string {
-	is := func(alias string) bool { return strings.EqualFold(alias, name) }
+// aliased returns the name of a service or single task that has an alias on a network without the source, or "".
+func (c Cluster) aliased(name string, source *shoalv1.Task) string {
+	has := func(network string, aliases []string) bool {
+		return slices.ContainsFunc(aliases, func(alias string) bool { return strings.EqualFold(alias, name) }) &&
+			!slices.ContainsFunc(source.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == network })
+	}
 	for _, s := range c.Services {
-		if slices.ContainsFunc(s.GetSpec().GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return slices.ContainsFunc(a.GetAliases(), is) }) {
-			return s.GetId()
+		for _, a := range s.GetSpec().GetNetworks() {
+			if has(a.GetNetwork(), a.GetAliases()) {
+				return s.GetSpec().GetName()
+			}
 		}
 	}
 	for _, t := range c.Tasks {
-		if t.GetService() == "" && slices.ContainsFunc(t.GetAttachments(), func(a *shoalv1.Attachment) bool { return slices.ContainsFunc(a.GetAliases(), is) }) {
-			return t.GetId()
+		for _, a := range t.GetAttachments() {
+			if t.GetService() == "" && has(a.GetNetwork(), a.GetAliases()) {
+				return t.GetName()
+			}
 		}
 	}
 	return ""

@@ -336,8 +336,9 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 			found.label, found.svc, found.task = dst.label, dst.svc, nil
 		}
 		dst, ok = found, true
-	case !ok && c.aliased(name) != "":
-		dst, ok = c.find(c.aliased(name))
+	case !ok && answer != nil && c.aliased(name, src.task) != "":
+		return res.no("connect it to that network with 'shoal net connect', or add the alias to a network that both share",
+			"%s doesn't resolve: it is an alias of %s only on a network that %s isn't on", name, c.aliased(name, src.task), src.label), nil
 	case !ok && answer.GetReason() != "":
 		return res.no("check the name, and the resolvers with 'shoal doctor' on "+answer.GetNode(), "%s doesn't resolve: no service, task or node has this name, and %s", name, answer.GetReason()), nil
 	}

@@ -24,12 +24,12 @@ type NodeCutOff struct {
 	CutOff *spec.CutOff `json:"cut_off,omitempty" level:"15"` // nil: it is reachable again
 }
 
-func (c *SetCutOff) apply(s *State) Result {
+func (c *SetCutOff) apply(nodes map[string]*node, set func(*node, spec.Node)) Result {
 	for _, in := range c.Nodes {
-		if n := s.nodes[in.ID]; n != nil && !n.expelled {
+		if n := nodes[in.ID]; n != nil && !n.expelled {
 			next := n.Node
 			next.CutOff = in.CutOff.Clone()
-			s.setNode(n, next)
+			set(n, next)
 		}
 	}
 	return Result{}

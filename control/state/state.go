@@ -555,7 +555,7 @@ func (s *State) dispatch(c Command) Result {
 	case c.SetNodeStatus != nil:
 		return s.setNodeStatus(c.SetNodeStatus)
 	case c.SetCutOff != nil:
-		return c.SetCutOff.apply(s)
+		return c.SetCutOff.apply(s.nodes, s.setNode)
 	case c.RemoveNode != nil:
 		return s.removeNode(c.RemoveNode)
 	case c.ReportTasks != nil:

@@ -47,7 +47,8 @@ func (f found) explains(effect found) bool {
 		if len(f.nodes) > 0 {
 			return sameNodes && is(cause.PathBlocked)
 		}
-		return is(cause.PathBlocked) || effect.check != "dns" && is(cause.SetupFailed)
+		own := f.check == "overlay" && is(cause.NoNetwork) && len(effect.nodes) == 0
+		return own || is(cause.PathBlocked) || effect.check != "dns" && is(cause.SetupFailed)
 	case cause.SetupFailed: // the other planes work in the overlay's namespaces
 		return f.check == "overlay" && effect.check != "dns" && is(cause.SetupFailed)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
@@ -25,7 +24,9 @@ func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report
 		for _, o := range p.Status() {
 			if o.Phase == reconcile.Failed {
 				if failed++; failed == 1 {
-					first = strings.Replace(o.Object, overlay.PathOwner, "the probes of other nodes", 1) + ": " + o.Err
+					if first = o.Object + ": " + o.Err; o.Owner.Kind == overlay.PathOwner {
+						first = "VXLAN: " + o.Err
+					}
 				}
 				if p.Name() == "overlay" && (o.Owner.Kind == objects.Network || o.Owner.Kind == overlay.PathOwner) {
 					code = cause.NoNetwork

@@ -56,10 +56,16 @@ func (w *Watcher) CheckFar(_ context.Context, n *doctor.Node, r *doctor.Report) 
 		r.Add("paths", w.blockedPath(f, cause.NodesOf(f.Cause)...))
 	}
 	for _, other := range n.Cluster().Nodes {
-		if why := api.ToCause(other.GetCutOff().GetCause()); why.Code == cause.NoNetwork && other.GetId() != n.Self.NodeID {
-			r.Add("paths", doctor.Warn(other.GetName()+" "+cause.Text(why), "run 'shoal doctor' there").
-				Because(cause.NoNetwork, cause.Nodes, cause.List(other.GetName())))
+		why := api.ToCause(other.GetCutOff().GetCause())
+		if why.Code != cause.NoNetwork {
+			continue
 		}
+		hint := "run 'shoal doctor' there"
+		if other.GetId() == n.Self.NodeID {
+			hint = fmt.Sprintf("once that is mended, it gets replicas again within %.0f minutes", brokenFor.Minutes())
+		}
+		r.Add("paths", doctor.Warn(other.GetName()+" "+cause.Text(why), hint).
+			Because(cause.NoNetwork, cause.Nodes, cause.List(other.GetName())))
 	}
 }
 

@@ -119,6 +119,14 @@ func (k *Keeper) judge(ctx context.Context) error {
 		if st.Level() < state.LevelPaths {
 			return
 		}
+		for id, r := range reports {
+			r.Broken = maps.Clone(r.Broken)
+			maps.DeleteFunc(r.Broken, func(network string, _ spec.Cause) bool { // a node remembers removed ones, too
+				_, err := st.Network(network)
+				return network != "" && err != nil
+			})
+			reports[id] = r
+		}
 		// A node that dies is unreachable, too, but nobody else is to blame.
 		found := verdicts(reports, func(id string) (spec.Node, bool) {
 			n, ok := ready(st, id)
