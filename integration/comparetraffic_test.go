@@ -108,6 +108,12 @@ func (w *twin) connect(r twinRoute, d *net.Dialer) (c twinConn, err error) {
 	}
 	d.Deadline, d.KeepAlive = time.Now().Add(slow(2*time.Minute)), -1
 	err = nl.Do(r.client, func() error {
+		// If one client port came by both nodes, the server would see another port for the second connection.
+		if ports, ok := map[twinRoute]string{w.routes[routeOtherNode]: "32768 46999", w.routes[routeReplicaNode]: "47000 60999"}[r]; ok {
+			if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte(ports), 0o600); err != nil {
+				return err
+			}
+		}
 		conn, err := d.Dial("tcp", r.to.String())
 		c.client, _ = conn.(*net.TCPConn)
 		return err

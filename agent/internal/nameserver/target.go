@@ -53,7 +53,7 @@ func (t *target) Observe(ctx context.Context, _ struct{}) (upToDate bool, err er
 	}
 	for _, c := range slices.Clone(t.older) {
 		if c.hasEnded() {
-			t.end(ctx, c, errEnded)
+			_ = t.end(ctx, c, errEnded) // it has a successor
 		}
 	}
 	c := t.current.Load()
