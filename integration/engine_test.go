@@ -262,17 +262,8 @@ func TestDockerEngine(t *testing.T) {
 
 	// Everything is started again.
 	s.endAgent("node2", slow(20*time.Second))
-	asked := make(chan string, 1)
-	go func() { // a name that is asked for now waits for the next agent
-		out, err := d.run("", words("docker exec box /load -n 1 -timeout 60s http://web/")...)
-		if err != nil {
-			t.Error(err)
-		}
-		asked <- out
-	}()
-	s.eventually(20*time.Second, func() error { return contains(d.must("top box"), "/load") })
+	s.fair("a name while the agent is away", s.parseLoad(d.must("exec box /load -n 1 http://web/")), 1)
 	s.startAgent("node2")
-	s.fair("a name while the agent restarts", s.parseLoad(<-asked), 1)
 	reach("after a restart of the agent", "box", "crate")
 	d.end(syscall.SIGTERM)
 	d.start()

@@ -325,8 +325,7 @@ func TestAnAgentDies(t *testing.T) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 10000")
-	// Names, asked for all the time: they wait for the next agent, which must not
-	// answer before it knows them. What it does not know it would ask elsewhere.
+	// Names, asked for all the time: the next agent must not take them from the name server before it knows them.
 	s.ok("node2", "shoal run -d --name asker --network app -- "+
 		"sh -c 'for n in web tasks.web asker; do while :; do dig +short +time=5 +tries=5 $n | grep -q ^10 || echo lost $n; sleep 0.1; done & done; wait'")
 
