@@ -1,7 +1,6 @@
 package overlay
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -110,14 +109,8 @@ func (s State) Resolve(have State) State {
 
 // leastMTU returns the MTU that the devices of a namespace need: Linux takes IPv6 off those with less than 1280.
 func (s State) leastMTU(netns string) int {
-	var n spec.Network
 	filter, _ := s.Get(Filter{Netns: netns}.Key()).(Filter)
-	for subnet := range strings.FieldsSeq(filter.Subnets) {
-		if p, err := netip.ParsePrefix(subnet); err == nil {
-			n.Subnets = append(n.Subnets, p)
-		}
-	}
-	return n.DeviceMTU(0)
+	return spec.Network{Subnets: ParsePrefixes(filter.Subnets)}.DeviceMTU(0)
 }
 
 // replaces tells whether have can't be mended to become want.

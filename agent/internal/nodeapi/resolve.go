@@ -18,7 +18,7 @@ import (
 const resolveTime = 8 * time.Second
 
 // nameServer is where tasks ask.
-var nameServer = netip.MustParseAddrPort("127.0.0.11:53")
+var nameServer = netip.AddrPortFrom(spec.DNSAddr, 53)
 
 // resolve looks a name up as a task's programs do: in its extra hosts, and at its name server.
 func (a *Server) resolve(ctx context.Context, req *shoalv1.TraceRequest) *shoalv1.TraceResponse {

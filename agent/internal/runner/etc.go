@@ -40,9 +40,7 @@ func hostname(t spec.Task) string {
 // asks for a name as it is before any search domain. Search domains are the
 // node's unless the task has its own.
 func resolvConf(t spec.TaskSpec, search []string) []byte {
-	if len(t.DNSSearch) > 0 {
-		search = slices.DeleteFunc(slices.Clone(t.DNSSearch), func(d string) bool { return d == "." })
-	}
+	search = searchDomains(t, search)
 	options := slices.Clone(t.DNSOptions)
 	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
 		options = append(options, "ndots:0")

@@ -110,9 +110,12 @@ func ndots(options []string) bool {
 }
 
 // SearchDomains returns those of a task's resolv.conf.
-func (m *Tasks) SearchDomains(t spec.TaskSpec) []string {
+func (m *Tasks) SearchDomains(t spec.TaskSpec) []string { return searchDomains(t, m.cfg.Search()) }
+
+// searchDomains returns a task's own, or else those of its node.
+func searchDomains(t spec.TaskSpec, node []string) []string {
 	if len(t.DNSSearch) == 0 {
-		return m.cfg.Search()
+		return node
 	}
 	return slices.DeleteFunc(slices.Clone(t.DNSSearch), func(d string) bool { return d == "." })
 }
