@@ -93,7 +93,7 @@ func runningIn(v *service, slot int) *task {
 
 // pathWait returns why a replica that has to leave its node stays: only nodes that are cut off would take its successor.
 func (p *planner) pathWait(sv *servicePlan, t *task) (w Wait) {
-	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.CutOff != nil }) {
+	if !p.anyCutOff() {
 		return w
 	}
 	p.prepare(sv)
@@ -109,6 +109,10 @@ func (p *planner) pathWait(sv *servicePlan, t *task) (w Wait) {
 		w = Wait{"waits for a new replica, which no reachable node takes: " + n.Name + " " + cutOffText(n), true}
 	}
 	return w
+}
+
+func (p *planner) anyCutOff() bool {
+	return slices.ContainsFunc(p.nodes, func(n *node) bool { return n.CutOff != nil })
 }
 
 func cutOffText(n *node) string { return cause.Text(n.CutOff.Cause) }

@@ -72,15 +72,17 @@ func (q Data) Queued(ref string) (out []Queued) {
 	if err != nil {
 		return nil
 	}
-	left, barred := map[string]int{}, map[string]Wait{}
+	left, barred, anyCutOff := map[string]int{}, map[string]Wait{}, p.anyCutOff()
 	for _, t := range n.tasks {
 		v := p.s.services[t.Service]
 		if v == nil || v.Spec.Global() || v.InCanary(t.ID) || !p.serves(t) || p.s.volumes.anchored(v, t.Slot, n) {
 			continue
 		}
 		placed := func(o *task) bool { return o.seq > t.seq && o.Live() && o.Node != "" && !v.InCanary(o.ID) }
-		if w := p.pathWait(p.known(v.oldVersion()), t); w.Text != "" {
-			barred[v.ID] = w
+		if anyCutOff {
+			if w := p.pathWait(p.known(v.oldVersion()), t); w.Text != "" {
+				barred[v.ID] = w
+			}
 		}
 		limit, _ := p.budget(v)
 		if barred[v.ID].Stalled || limit > 0 && limit < v.Spec.Replicas && !slices.ContainsFunc(v.slot(t.Slot), placed) {

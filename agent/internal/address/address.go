@@ -76,6 +76,12 @@ func (m Machine) list() ([]identity.Home, error) {
 	return out, err
 }
 
+// whole reports whether the machine has all of a node's addresses. That takes one request to the kernel for each, where
+// list takes one for each device.
+func (m Machine) whole(id identity.Identity) bool {
+	return m.Addrs == nil && !slices.ContainsFunc(bound(id), func(a netip.Addr) bool { return !identity.OwnAddr(a) })
+}
+
 // move is the replacement of one address.
 type move struct{ from, to identity.Home }
 
@@ -156,6 +162,9 @@ func (m Machine) names(h identity.Home) bool {
 func (m Machine) Settle(ctx context.Context, id *identity.Identity, creds *peer.Credentials,
 	present func(context.Context, netip.AddrPort) bool, dataDir string, log *slog.Logger,
 ) error {
+	if m.whole(*id) {
+		return nil
+	}
 	homes, moves, err := m.plan(*id)
 	if err != nil || len(moves) == 0 {
 		return err

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -67,7 +65,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		if !sleep.For(ctx, pause) {
 			return
 		}
-		if id := w.Self.Get(); w.lost.Load() == nil && !slices.ContainsFunc(bound(id), missing) {
+		if w.lost.Load() == nil && w.Machine.whole(w.Self.Get()) {
 			seen = false
 			continue
 		}
@@ -79,8 +77,6 @@ func (w *Watcher) Run(ctx context.Context) {
 		seen = moves
 	}
 }
-
-func missing(a netip.Addr) bool { return !identity.OwnAddr(a) }
 
 // look notes where the node's addresses are, and reports whether one can be replaced.
 func (w *Watcher) look() (moves bool) {
@@ -105,15 +101,8 @@ func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 
 // Check reports the lost addresses of this node, and of the others.
 func (w *Watcher) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
-	_, moves, err := w.Machine.plan(n.Self)
-	if lost, ok := errors.AsType[*LostError](err); ok {
-		r.Add("address", doctor.Error(fmt.Sprintf("this machine no longer has the address %s, so other nodes can't reach it", lost.Addr),
-			lost.Hint()).Because(cause.AddressLost, cause.Address, lost.Addr.String()))
-	}
-	for _, mv := range moves {
-		old := mv.from.Prefix.Addr().String()
-		r.Add("address", doctor.Warn(fmt.Sprintf("this node is moving from the address %s to %s", old, mv.to.Prefix.Addr()),
-			"wait a few seconds").Because(cause.AddressLost, cause.Address, old))
+	if !w.Machine.whole(n.Self) {
+		w.checkOwn(n.Self, r)
 	}
 	for _, other := range n.Cluster().Nodes {
 		why := api.ToCause(other.GetCutOff().GetCause())
@@ -122,5 +111,18 @@ func (w *Watcher) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 				"run 'shoal doctor' there").Because(cause.AddressLost, cause.Address, why.Arg(cause.Address),
 				cause.Nodes, cause.List(other.GetName())))
 		}
+	}
+}
+
+func (w *Watcher) checkOwn(id identity.Identity, r *doctor.Report) {
+	_, moves, err := w.Machine.plan(id)
+	if lost, ok := errors.AsType[*LostError](err); ok {
+		r.Add("address", doctor.Error(fmt.Sprintf("this machine no longer has the address %s, so other nodes can't reach it", lost.Addr),
+			lost.Hint()).Because(cause.AddressLost, cause.Address, lost.Addr.String()))
+	}
+	for _, mv := range moves {
+		old := mv.from.Prefix.Addr().String()
+		r.Add("address", doctor.Warn(fmt.Sprintf("this node is moving from the address %s to %s", old, mv.to.Prefix.Addr()),
+			"wait a few seconds").Because(cause.AddressLost, cause.Address, old))
 	}
 }
