@@ -31,7 +31,7 @@ const (
 const (
 	NoPath      = "no-path"      // Detail: the other nodes
 	NoNetwork   = "no-network"   // Network, Detail: it can't be set up; without Network, none can
-	AddressLost = "address-lost" // Address, and in a finding Node
+	AddressLost = "address-lost" // Address, and Nodes in a finding about another node
 )
 
 // Codes of doctor's findings.

@@ -21508,7 +21508,7 @@ type JoinRequest struct {
 	ListenAddr    string                 `protobuf:"bytes,20,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // as in InitRequest
 	DataPathAddr  string                 `protobuf:"bytes,21,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
 	ControlPort   int32                  `protobuf:"varint,22,opt,name=control_port,json=controlPort,proto3" json:"control_port,omitempty"`
-	// The node is in the cluster already, and only looks for its managers at remote, which may be any node.
+	// The node is in the cluster already, and only learns that one of its managers is at remote.
 	Rejoin        bool `protobuf:"varint,23,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
