@@ -58,6 +58,8 @@ type paths struct {
 	mu    sync.Mutex
 	peers map[string]*pathPeer // by node ID
 	last  time.Time            // tick
+	// asked is when a replica last began to wait for the paths. worked is when the newest answered probe was sent.
+	asked, worked time.Time
 }
 
 type pathPeer struct {
@@ -138,10 +140,11 @@ func hasOverlay(v *spec.View) bool {
 	return slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge })
 }
 
-// hurry has the nodes asked at the next tick that have neither answered nor missed a probe.
-func (p *paths) hurry() {
+// hurry has some nodes asked at the next tick, and all that have neither answered nor missed a probe.
+func (p *paths) hurry(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.asked = now
 	for _, x := range p.peers {
 		if x.good+x.misses == 0 && !x.dark {
 			x.unmeasured, x.awaiting, x.sent = false, false, time.Time{}
@@ -150,16 +153,21 @@ func (p *paths) hurry() {
 }
 
 // settled reports whether each path has worked, or is dead. Of many nodes, enough witnesses suffice.
-func (p *paths) settled() bool {
+// Unless all are dead, one must have worked since a time: the node may have been cut off just before.
+func (p *paths) settled(since time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known := 0
+	known, dead := 0, 0
 	for _, x := range p.peers {
+		if x.dark {
+			dead++
+		}
 		if x.dark || x.answered {
 			known++
 		}
 	}
-	return known >= min(len(p.peers), pathBurst)
+	enough := min(len(p.peers), pathBurst)
+	return known >= enough && (dead >= enough || !p.worked.Before(since))
 }
 
 // probe is an echo to be asked for.
@@ -226,7 +234,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			due = pathAgain
 		case x.dark:
 			due = dead
-		case x.misses > 0:
+		case x.misses > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
 			due = 0
 		}
 		if now.Sub(x.sent) >= due && len(out) < pathBurst {
@@ -250,6 +258,9 @@ func (p *paths) answer(from netip.Addr, seq uint16, now time.Time) (changed bool
 		x.heard, x.answered = seq, true
 		if seq == x.seq {
 			x.awaiting = false
+			if x.sent.After(p.worked) {
+				p.worked = x.sent
+			}
 		} else {
 			x.late = x.awaiting
 		}

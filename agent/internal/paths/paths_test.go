@@ -212,3 +212,25 @@ func TestDarken(t *testing.T) {
 		}
 	}
 }
+
+// An answer from before a node was cut off must not let a replica start there.
+func TestSettledNeedsAFreshAnswer(t *testing.T) {
+	s := newPathSim(t, 5)
+	s.run(2*time.Second, pathTick)
+	since := s.now.Add(time.Nanosecond)
+	s.p.hurry(since)
+	if s.run(4*pathHurry, pathHurry); !s.p.settled(since) {
+		t.Error("not settled, though all paths work")
+	}
+
+	s.loses = func(netip.Addr) bool { return true }
+	s.run(pathHurry, pathHurry)
+	since = s.now.Add(time.Nanosecond)
+	s.p.hurry(since)
+	if s.run(time.Second, pathTick); s.p.settled(since) {
+		t.Error("settled by answers from before the cut")
+	}
+	if s.run(2*time.Second, pathTick); !s.p.settled(since) {
+		t.Error("not settled, though all paths are dead")
+	}
+}

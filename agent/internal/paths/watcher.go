@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"slices"
 	"context"
 	"fmt"
 	"log/slog"
@@ -59,13 +60,14 @@ func (w *Watcher) Follow(v *spec.View) {
 
 // Probed waits until each path that is probed has worked, or is dead.
 func (w *Watcher) Probed(ctx context.Context) error {
-	if w.cfg.OpenProber == nil || w.paths.settled() {
+	since := time.Now()
+	if w.cfg.OpenProber == nil || w.paths.settled(since) {
 		return nil
 	}
 	wake.Up(w.hurry)
-	for sleep.For(ctx, pathHurry) && !w.paths.settled() {
+	for sleep.For(ctx, pathHurry) && !w.paths.settled(since) {
 	}
-	if dark, _ := w.paths.dark(); len(dark) > 0 {
+	if dark, _ := w.paths.dark(); slices.ContainsFunc(dark, func(d darkPath) bool { return time.Since(d.since) < pathDark }) {
 		sleep.For(ctx, pathDark) // the other ends find out a little later
 	}
 	return ctx.Err()
@@ -105,7 +107,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-timer.C:
 		case <-w.hurry:
 			tried, hurried = time.Time{}, time.Now()
-			w.paths.hurry()
+			w.paths.hurry(hurried)
 		}
 		w.tellPath()
 		changed := false
@@ -127,7 +129,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			timer.Reset(pathIdle)
 			continue
 		}
-		if timer.Reset(pathTick); time.Since(hurried) < pathTick && !w.paths.settled() {
+		if timer.Reset(pathTick); time.Since(hurried) < pathTick && !w.paths.settled(hurried) {
 			timer.Reset(pathHurry)
 		}
 		if conn == nil {
