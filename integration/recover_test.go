@@ -36,7 +36,12 @@ func testForceNewCluster(t *testing.T, s site) {
 			t.Fatal(err)
 		}
 	}
-	s.fails("node2", "the cluster has no leader", "shoal net ls")
+	s.eventually(slow(30*time.Second), func() error { // a leader answers until it has noticed
+		if r := s.on("node2", "shoal", "net", "ls"); r.code == 0 || !strings.Contains(r.err, "the cluster has no leader") {
+			return fmt.Errorf("net ls without a majority: %+v", r)
+		}
+		return nil
+	})
 	out := s.ok("node2", "shoal init --force-new-cluster")
 	if !strings.Contains(out, "node1, node3") {
 		t.Errorf("init printed %q", out)

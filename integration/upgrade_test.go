@@ -70,9 +70,11 @@ func (s site) restartAgent(name string) {
 func (s site) restart(names ...string) {
 	s.Helper()
 	for _, name := range names {
-		s.Logf("%s: restarting %s", time.Now().Format("15:04:05.000"), name)
+		began := time.Now()
 		s.restartAgent(name)
-		s.Logf("%s: started", time.Now().Format("15:04:05.000"))
+		took := time.Since(began).Round(time.Millisecond)
+		// At the end, because a summary shows the first lines of a failed test.
+		s.Cleanup(func() { s.Logf("%s: the restart of %s began, and took %s", began.Format("15:04:05.000"), name, took) })
 		s.eventually(slow(30*time.Second), func() error {
 			if r := s.on(name, "shoal", "node", "ls", "--format", "{{.Status}}"); r.code != 0 || strings.Trim(r.out, "ready\n") != "" {
 				return fmt.Errorf("after the restart of %s: %s%s", name, r.out, r.err)
