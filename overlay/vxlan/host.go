@@ -130,7 +130,7 @@ func (d *Dataplane) putForwarding(o overlay.Forwarding) error {
 			}
 			return err
 		}
-		return nil
+		return keepHalfClosed()
 	})
 }
 

@@ -257,7 +257,7 @@ func (d *Dataplane) readInside(w *wants, p *place, tables map[string]bool, alien
 	if p.told.of != w {
 		clear(p.holds)
 	}
-	open := map[string]bool{ipForward: w.ns == "", ipForward6: w.ns == ""} // the host's is readHost's
+	open := map[string]bool{ipForward: w.ns == "", ipForward6: w.ns == "", closeWait: w.ns == ""} // the host's is readHost's
 	for _, o := range w.objects {
 		switch o := o.(type) {
 		case overlay.Sysctl:
@@ -400,6 +400,9 @@ func (d *Dataplane) readHost(p *place, want overlay.Members) (*overlay.Forwardin
 	}
 	if v != "1" {
 		forwarding.Fault = ipForward + " is " + v
+	}
+	if v, err := d.hostSetting(p, closeWait); err == nil && tooShort(v) {
+		forwarding.Fault = closeWait + " is " + v
 	}
 	return &forwarding, p.members.is, nil
 }
