@@ -46,6 +46,7 @@ func (m *member) checks() []doctor.Check {
 		disk.Faults(m.diskFaults).Check,
 		m.paths.CheckOwn,
 		m.encryption.Check,
+		checks.PlainNames,
 		checks.Subnets(cfg.HostRoutes),
 		m.paths.CheckMTU,
 		m.addresses.Check,
@@ -57,6 +58,7 @@ func (m *member) checks() []doctor.Check {
 		m.kernel.CheckConflicts,
 		ownnet.Check(cfg.examiner()),
 		checks.Conntrack(cfg.Tracer),
+		checks.BalancerTable(cfg.VIP),
 		checks.Tasks(cfg.Runtime.Faults),
 		checks.Docker(cfg.DockerFindings),
 		checks.Firewall{

@@ -19,11 +19,7 @@
 //
 // One client may use one source port for connections to two entry nodes. At B
 // both look alike, so each entry node has a conntrack zone for the original
-// direction, and the kernel moves the port of the second. IPVS does not track
-// what it balances, so that B would not see a clash with a connection that
-// entered at B itself: what A's IPVS sends to another node therefore has one
-// bit of the client's port flipped, statelessly (package vip/ipvs does so for
-// connections inside of the network, and why is told there).
+// direction, and the kernel moves the port of the second.
 //
 // # Modes
 //

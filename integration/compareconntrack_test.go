@@ -68,13 +68,12 @@ var twinFates = []struct {
 type heldConn struct {
 	twinConn
 	name, kept string
-	byIPVS     bool // IPVS may have it in its own table, in place of conntrack
 }
 
 // agrees reports whether the nodes keep a connection as long with the fast path as without, and as long as wanted.
 func (c heldConn) agrees(on, off [2]string) bool {
 	// In a guest, entries that last for minutes can expire before the last connection has met its fate.
-	if c.byIPVS || inVM && c.kept == keptMinutes {
+	if inVM && c.kept == keptMinutes {
 		return !slices.ContainsFunc(append(on[:], off[:]...), func(kept string) bool { return kept != c.kept && kept != keptNot })
 	}
 	return on == off && slices.Contains(off[:], c.kept)
@@ -92,7 +91,7 @@ func (p twins) compareConntrack() {
 	p.compare("conntrack", func(w *twin, rng *rand.Rand, _ sights) error {
 		var fates sync.WaitGroup
 		defer fates.Wait()
-		for i, r := range w.routes[:routeOutside] {
+		for _, r := range w.routes[:routeOutside] {
 			for _, fate := range twinFates {
 				busy, server := rng.IntN(2) == 0, rng.IntN(3) == 0
 				name := fmt.Sprintf("%s, busy %t, the server %t: %s", r.name, busy, server, fate.name)
@@ -105,7 +104,7 @@ func (p twins) compareConntrack() {
 				if err != nil {
 					return fmt.Errorf("%s: %w", name, err)
 				}
-				*held[w] = append(*held[w], heldConn{c, name, fate.kept, inVM && (i == routeVIP || i == routeReplicaNode)})
+				*held[w] = append(*held[w], heldConn{c, name, fate.kept})
 				c = c.turned(server)
 				if err := c.exchange(randomBytes(rng, 1+rng.IntN(20_000))); err != nil {
 					return fmt.Errorf("%s: %w", name, err)

@@ -19,8 +19,5 @@
 // allowed. Connection tracking tells that. So a connection that is no longer allowed ends with
 // the next packet of its client.
 //
-// IPVS has its connections untracked. There, a packet to a virtual IP is never an answer. Another one
-// that begins no connection passes if the list of its sender allows the receiver to connect.
-//
 // Networks on which everything is allowed have no table, and cost nothing: see spec.View.Policed.
 package policy

@@ -129,7 +129,7 @@ declare -A topics=(
   [data]='data datamembers dataunpinned'
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large names readdress service'
-  [network]='attack causes compare fastpath firewalladvice flood sockets'
+  [network]='attack causes compare fastpath firewalladvice flood scenes sceneupgrade sockets'
   [routes]='canary proxy routecerts'
 )
 
@@ -214,13 +214,16 @@ suite_vm() {
     'runtime/volume:TestNFS TestCIFS'
 }
 
-# What production.md advises, on IPVS. CI runs it for each change of the data plane.
-suite_advised() { slow guests advised 'integration:TestAdvisedSetUp' --; }
+# What production.md advises, on IPVS, and the scenes of both data paths. CI runs it for each change of the data plane.
+suite_advised() { slow guests advised 'integration:TestAdvisedSetUp' 'integration:TestScenes' --; }
 
-# vm-long:cluster runs the tests of clusters with IPVS, and vm-long:rest the others.
+# vm-long:cluster runs the tests of clusters with IPVS, vm-long:scenes those of both data paths, and vm-long:rest the others.
 suite_vm-long() {
   local part
-  for part in ${1:-cluster rest}; do case $part in
+  for part in ${1:-cluster scenes rest}; do case $part in
+    scenes) # A guest is too slow to build the last release.
+      slow plain compile go test -count 1 -run '^TestLastReleased$' ./internal/testkit/versionstest &&
+        slow guests vm-long 'integration:TestAllScenes' -- 'integration:TestUpgradeKeepsConnections';;
     cluster)
       slow guests vm-long \
         'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests' \
@@ -234,7 +237,7 @@ suite_vm-long() {
         -- \
         'vip/ipvs' \
         "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$";;
-    *) echo "test: unknown part vm-long:$part: use cluster or rest" >&2; false;;
+    *) echo "test: unknown part vm-long:$part: use cluster, scenes or rest" >&2; false;;
   esac || return; done
 }
 ingress_tests='TestIngress TestSamePort TestBulk TestEnds TestLocalAndHost TestNoBackend'

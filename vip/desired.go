@@ -62,7 +62,7 @@ type Server struct {
 	// Fault (observed only) says what of the server is missing or wrong
 	// although its backends may be right; empty when nothing is.
 	Fault string
-	// Stale (observed only): something is left of another Policy that can go now.
+	// Stale (observed only): something is left of another Policy, or of a removed backend, that can go now.
 	Stale bool
 }
 

@@ -43,8 +43,7 @@
 //
 // An idle TCP connection through a VIP is known for longer than it takes Linux
 // to send the first keepalive (7200 s by default). A UDP flow is forgotten after
-// minutes of silence (IPVS: 300 s; nftables: conntrack's 120 s, or 30 s when
-// nobody answered), and its next datagram may reach another backend.
+// 120 s of silence, or 30 s when nobody answered, and its next datagram may reach another backend.
 //
 // # A VIP without a backend
 //

@@ -43,19 +43,15 @@ func (w world) report(client, server net.Conn) {
 	}
 }
 
-// TestDatagramsWithoutAnswers: they pass by the rules wherever that keeps their order, and IPVS can't need them.
+// TestDatagramsWithoutAnswers: they pass by the rules wherever that keeps their order.
 func TestDatagramsWithoutAnswers(t *testing.T) {
 	onEachKernel(t, func(t *testing.T, lacks Lacks) {
 		c, bypass := buildLacking(t, true, lacks), !lacks.Here().Bypass
 		c.addIPv6()
-		for _, ipvs := range []bool{false, true} {
-			c.nodes[0].cfg.IPVS, c.nodes[1].cfg.IPVS = ipvs, ipvs
-			c.settle()
-			for _, to := range []string{addrB, addrVIP, addrB6, addrVIP6} {
-				client, server := c.flow(to)
-				c.skips(map[string]bool{"net1": true, "host1": bypass, "host2": false, "net2": bypass && !ipvs},
-					func() { c.report(client, server) })
-			}
+		c.settle()
+		for _, to := range []string{addrB, addrVIP, addrB6, addrVIP6} {
+			client, server := c.flow(to)
+			c.skips(map[string]bool{"net1": true, "host1": bypass, "host2": false, "net2": bypass}, func() { c.report(client, server) })
 		}
 	}, "6.1")
 }

@@ -35,15 +35,13 @@
 //
 // Datagrams keep their order. A VXLAN device delivers batches, and the program gets all of one before the
 // rules get any. So after it has left a packet to the rules, it leaves them all datagrams until the batch is
-// over. Only shoal_receive can tell that, so without the host bypass all datagrams from other nodes meet the rules.
-//
-// IPVS translates answers on their way to the client, and conntrack doesn't know which. So with IPVS, the
-// datagrams to a node's own tasks meet its rules, except those of streams that didn't come by VXLAN.
+// over. It is over when shoal_receive runs on that CPU, or without the host bypass the program of another device,
+// as for an answer.
 //
 // # IPv6
 //
-// Established connections between tasks pass by the rules and use the host bypass, also through virtual IPs of
-// nftables (bpf/ipv6.h). Published ports, short connections, visits and sockets are for IPv4 only.
+// Established connections between tasks pass by the rules and use the host bypass, also through virtual IPs
+// (bpf/ipv6.h). Published ports, short connections, visits and sockets are for IPv4 only.
 //
 // # Short connections
 //

@@ -206,7 +206,6 @@ const (
 	fastVarCalm          = "calm"
 	fastVarCookie        = "cookie"
 	fastVarHalfClosedMs  = "half_closed_ms"
-	fastVarHasIpvs       = "has_ipvs"
 	fastVarHasNat        = "has_nat"
 	fastVarHasVisits     = "has_visits"
 	fastVarHold          = "hold"
@@ -309,7 +308,6 @@ type fastVariableSpecs struct {
 	Calm         *ebpf.VariableSpec `ebpf:"calm"`
 	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
 	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
-	HasIpvs      *ebpf.VariableSpec `ebpf:"has_ipvs"`
 	HasNat       *ebpf.VariableSpec `ebpf:"has_nat"`
 	HasVisits    *ebpf.VariableSpec `ebpf:"has_visits"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
@@ -401,7 +399,6 @@ type fastVariables struct {
 	Calm         *ebpf.Variable `ebpf:"calm"`
 	Cookie       *ebpf.Variable `ebpf:"cookie"`
 	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
-	HasIpvs      *ebpf.Variable `ebpf:"has_ipvs"`
 	HasNat       *ebpf.Variable `ebpf:"has_nat"`
 	HasVisits    *ebpf.Variable `ebpf:"has_visits"`
 	Hold         *ebpf.Variable `ebpf:"hold"`

@@ -38,7 +38,7 @@ type constants struct {
 	openMS, halfClosedMS, calm  uint32
 	cookie                      uint64
 	port                        uint16
-	maySend, visits, ipvs       bool
+	maySend, visits             bool
 	lacks                       Lacks
 	owner                       uint64        // Dataplane.id, if the programs need that Dataplane's maps
 	shared                      [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
@@ -178,7 +178,7 @@ func (ps *programs) load(name string) error {
 		"open_ms": ps.openMS, "half_closed_ms": ps.halfClosedMS, "hz": uint32(time.Second / ps.jiffy), "calm": ps.calm,
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": hasNAT(types),
-		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft, "has_ipvs": ps.ipvs,
+		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft,
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)

@@ -31,7 +31,7 @@ type Config struct {
 	Lacks   Lacks       // what to do without, beside what the kernel lacks
 	Host    string      // the node's network namespace; "": this process's
 	Sockets *Sockets    // nil: the node doesn't balance in sockets
-	IPVS    bool        // virtual IPs use IPVS, which translates answers without conntrack
+	IPVS    bool        // has no effect: the programs are the same for both data paths
 }
 
 // Dataplane implements fastpath.Dataplane.
@@ -183,7 +183,7 @@ type plan struct {
 func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
 	p.rescue = !p.fast && w.Sockets && d.shared != nil
-	p.calm, p.shared, p.lacks, p.ipvs = d.calm, d.sharedIDs, d.cfg.Lacks, d.cfg.IPVS
+	p.calm, p.shared, p.lacks = d.calm, d.sharedIDs, d.cfg.Lacks
 	if p.visits = p.fast && w.Bypass && d.cfg.Bypass; p.visits {
 		p.owner = d.id
 	}

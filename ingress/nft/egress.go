@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -19,14 +18,13 @@ import (
 
 // Sets and chains of a network's table for egress addresses. The first four are by the task's device.
 const (
-	setBound    = "egress-tasks"
-	mapVia      = "egress-via"  // to the connection mark
-	mapFar      = "egress-far"  // to the source on the way to another node
-	mapNear     = "egress-near" // to the source on the egress link
-	setExits    = "egress-exits"
-	mapLinks    = "egress-links"
-	setDirect   = "egress-direct"
-	setAnswered = "egress-answered" // clients that IPVS has led to a bound task
+	setBound  = "egress-tasks"
+	mapVia    = "egress-via"  // to the connection mark
+	mapFar    = "egress-far"  // to the source on the way to another node
+	mapNear   = "egress-near" // to the source on the egress link
+	setExits  = "egress-exits"
+	mapLinks  = "egress-links"
+	setDirect = "egress-direct"
 
 	chainMark  = "egress-mark"
 	chainGuard = "egress-guard"
@@ -34,9 +32,6 @@ const (
 
 // whyEgress is the reason of the rules that refuse a bound task's connections.
 const whyEgress = "egress"
-
-// answeredFor is how long IPVS remembers a UDP client.
-const answeredFor = 5 * time.Minute
 
 // onLink has the addresses that mean something on this node only.
 var onLink = map[fam]netip.Prefix{false: netip.MustParsePrefix("169.254.0.0/16"), true: spec.EgressPrefix6}
@@ -59,7 +54,7 @@ var (
 // like a connection that entered by the task's node.
 func addEgress(rs *nft.Ruleset, o ingress.Table) {
 	f, vx, out, all := fam(o.V6), ingress.VXLANDev, ingress.OutDev, ingress.PortRange{}
-	foreignSrc, foreignDst := notIn(nft.SAddr, o.Prefixes()), notIn(nft.DAddr, o.Prefixes())
+	foreignDst := notIn(nft.DAddr, o.Prefixes())
 	source := nft.Of(nft.LoadSrc(o.V6, 1))
 	outward := r(nft.Of(loadIIF), nft.In(setBound), foreignDst, nft.DAddr(expr.CmpOpNeq, onLink[f]),
 		nft.Of(nft.LoadDst(o.V6, 1)), nft.NotIn(setDirect), ctOriginal)
@@ -68,17 +63,13 @@ func addEgress(rs *nft.Ruleset, o ingress.Table) {
 		nft.Set{Name: setBound, Key: dev}, nft.Set{Name: mapVia, Key: dev, Data: &nftables.TypeMark},
 		nft.Set{Name: mapFar, Key: dev, Data: f.addr()}, nft.Set{Name: mapNear, Key: dev, Data: f.addr()},
 		nft.Set{Name: setExits, Key: *f.addr()}, nft.Set{Name: mapLinks, Key: *f.addr(), Data: f.addr()},
-		nft.Set{Name: setDirect, Key: *f.addr()}, f.flowSet(setAnswered, answeredFor))
+		nft.Set{Name: setDirect, Key: *f.addr()})
 	prepend(rs, reserved.Entered,
 		r(nft.IIF(vx), source, nft.In(setExits), foreignDst, ctNew, fromMAC(mapNodes), nft.Of(setCTMark)),
 		r(outward, nft.Jump(chainMark)))
-	// IPVS doesn't have its connections tracked, so a replica's answers look like new connections here.
-	prepend(rs, reserved.Away, r(nft.Of(&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1}), nft.In(setBound),
-		foreignSrc, ctOfIPVS, notTCP, f.flowKey(true), remember(setAnswered)))
 	rs.Chains = append(rs.Chains,
 		nft.Chain{Name: chainMark, Rules: []nft.Rule{
 			r(ctFirst, notSYN, nft.Return),
-			r(ctFirst, notTCP, f.flowKey(false), nft.In(setAnswered), f.flowKey(false), remember(setAnswered), nft.Return),
 			r(ctFirst, nft.Of(loadIIF, lookUp(mapVia), setCTMark)),
 			r(ctEgress, nft.Of(loadCTMark, &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4,
 				Mask: u32(^uint32(0)), Xor: u32(reserved.MarkFloating ^ spec.NodeMarkBase)}, setMark)),

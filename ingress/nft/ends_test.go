@@ -12,7 +12,7 @@ import (
 )
 
 // TestEnds: a replica on another node gets the packets that can't start a connection: a client's FIN,
-// its reset, and a router's ICMP error. With IPVS, conntrack on the entry node takes these for invalid.
+// its reset, and a router's ICMP error.
 func TestEnds(t *testing.T) {
 	each(t, func(t *testing.T, l *lab) {
 		l.replicas(2)

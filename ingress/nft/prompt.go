@@ -113,3 +113,8 @@ func promptPacket(from, to netip.AddrPort) []byte {
 	// The kernel fills in the ID and the header's checksum.
 	return slices.Concat([]byte{0x45, 0, 0, ipHdr + tcpHdr, 0, 0, 0, 0, hops, unix.IPPROTO_TCP, 0, 0}, addrs, tcp)
 }
+
+const (
+	tcpCsum = 16 // where the TCP header has its checksum (RFC 9293)
+	ipHdr   = 20 // without options
+)

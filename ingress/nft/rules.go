@@ -111,14 +111,8 @@ func (f fam) snatNode(node netip.Addr) nft.Rule {
 func u32(v uint32) []byte { return native.AppendUint32(nil, v) }
 
 var (
-	ctNotDNAT = nft.CTBits(expr.CtKeySTATUS, nft.IPSDstNAT, expr.CmpOpEq)
-	ctNew     = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
-	// ctOfNobody: neither a reply nor otherwise part of a connection that is
-	// known here. IPVS does not have its connections tracked.
-	ctOfNobody = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW|expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
-	// ctOfIPVS: a packet that IPVS has passed on. IPVS marks a packet as untracked only if conntrack
-	// took it for a new connection (ip_vs_notrack). A FIN, a reset and an ICMP error stay invalid.
-	ctOfIPVS   = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED, expr.CmpOpNeq)
+	ctNotDNAT  = nft.CTBits(expr.CtKeySTATUS, nft.IPSDstNAT, expr.CmpOpEq)
+	ctNew      = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
 	ctOriginal = ctDirection(0)
 	ctReply    = ctDirection(1)
 	ctOurs     = nft.Rule{Exprs: []expr.Any{
@@ -340,15 +334,11 @@ const (
 // (mark of node 0), and those that another node sent here (its mark). The packet
 // mark, which the overlay's filter accepts, is node 0's in the original
 // direction; replies have the connection's, and are routed by it.
-//
-// With IPVS nothing of a connection is tracked on its entry node. Its replies
-// from other nodes are known by where they come from and lead; these, and the
-// packets that they answer, are what "away" and "back" flip ports of.
 func netnsRules(o ingress.Table) nft.Ruleset {
 	vx, out, f := ingress.VXLANDev, ingress.OutDev, fam(o.V6)
 	nets := o.Prefixes()
-	foreignSrc, foreignDst := notIn(nft.SAddr, nets), notIn(nft.DAddr, nets)
-	var mark, away []nft.Rule
+	foreignSrc := notIn(nft.SAddr, nets)
+	var mark []nft.Rule
 	for _, p := range nets {
 		mark = append(mark, r(nft.IIF(vx), foreignSrc, daddr(p), ctNew, fromMAC(mapNodes),
 			nft.Rule{Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: 1, SourceRegister: true}}}))
@@ -358,10 +348,6 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 		r(ctOriginal, ctOurs, markHere),
 		r(ctReply, ctOurs, markReply),
 	)
-	for _, p := range nets {
-		mark = append(mark, r(nft.IIF(vx), saddr(p), foreignDst, ctOfNobody, markHere, nft.Jump("flip-back")))
-		away = append(away, r(nft.OIF(vx), foreignSrc, daddr(p), ctOfIPVS, nft.Jump("flip-away")))
-	}
 	zone := r(nft.IIF(vx), foreignSrc, fromMAC(mapZones), nft.Rule{Exprs: []expr.Any{
 		nft.CTOrig{Key: unix.NFT_CT_ZONE, Reg: 1, Set: true}}})
 	verdict := nftables.TypeVerdict
@@ -380,8 +366,6 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 			{Name: mapLocal, Key: portType, Data: &verdict, Concat: true},
 		},
 		Chains: []nft.Chain{
-			{Name: "flip-away", Rules: f.flips(0)},
-			{Name: "flip-back", Rules: f.flips(2)},
 			nft.At(reserved.Zones, zone),
 			nft.At(reserved.Entered, mark...),
 			// Errors that this node reports of a connection, to where it entered.
@@ -391,76 +375,12 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 			// A packet rejected here is never confirmed as a connection, so that
 			// a UDP client that keeps sending is balanced once there is a backend.
 			nft.At(reserved.NoReplica, refuse...),
-			nft.At(reserved.Away, away...),
 		},
 	}
 	if o.Egress {
 		addEgress(&rs, o)
 	}
 	return rs
-}
-
-// Offsets: RFC 9293 (TCP), RFC 768 (UDP), RFC 792 (ICMP).
-const (
-	tcpCsum  = 16
-	udpCsum  = 6
-	icmpCsum = 2
-	icmpHdr  = 8 // the quoted packet begins here
-	ipHdr    = 20
-	ipProto  = 9
-	ip6Hdr   = 40 // RFC 8200
-	ip6Next  = 6
-)
-
-// flips are the rules that flip the highest bit of the client's port: at offset
-// port of TCP and UDP headers, and in ICMP errors at the other port of the
-// packet they quote. Ports whose upper four bits are all zero but perhaps that
-// one stay, so that none becomes 0 or a privileged one.
-func (f fam) flips(port uint32) []nft.Rule {
-	csum := func(op expr.CmpOp) nft.Rule {
-		return nft.Rule{Exprs: []expr.Any{nft.LoadTransport(2, udpCsum, 2), &expr.Cmp{Op: op, Register: 2, Data: []byte{0, 0}}}}
-	}
-	out := []nft.Rule{
-		r(nft.L4Proto(unix.IPPROTO_TCP), flip(port, tcpCsum)),
-		// A checksum of zero means none, and must stay zero.
-		r(nft.L4Proto(unix.IPPROTO_UDP), csum(expr.CmpOpNeq), flip(port, udpCsum)),
-		r(nft.L4Proto(unix.IPPROTO_UDP), csum(expr.CmpOpEq), flip(port, 0)),
-	}
-	if f {
-		for _, typ := range []byte{1, 2, 3, 4} { // unreachable, too big, time exceeded, parameter problem (RFC 4443)
-			for _, p := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
-				out = append(out, r(nft.L4Proto(unix.IPPROTO_ICMPV6), nft.Rule{Exprs: []expr.Any{
-					nft.LoadTransport(2, 0, 1), &expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte{typ}},
-					nft.LoadTransport(2, icmpHdr+ip6Next, 1), &expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte{p}}, // no extension headers
-				}}, flip(icmpHdr+ip6Hdr+2-port, icmpCsum)))
-			}
-		}
-		return out
-	}
-	for _, typ := range []byte{3, 11, 12} { // unreachable, time exceeded, parameter problem
-		for _, p := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
-			out = append(out, r(nft.L4Proto(unix.IPPROTO_ICMP), nft.Rule{Exprs: []expr.Any{
-				nft.LoadTransport(2, 0, 1), &expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte{typ}},
-				nft.LoadTransport(2, icmpHdr, 1), &expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte{0x45}}, // IPv4 without options
-				nft.LoadTransport(2, icmpHdr+ipProto, 1), &expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte{p}},
-			}}, flip(icmpHdr+ipHdr+2-port, icmpCsum)))
-		}
-	}
-	return out
-}
-
-func flip(off, csum uint32) nft.Rule {
-	w := &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: off, Len: 2}
-	if csum != 0 {
-		w.CsumType, w.CsumOffset = expr.CsumTypeInet, csum
-	}
-	return nft.Rule{Exprs: []expr.Any{
-		nft.LoadTransport(1, off, 2),
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 2, Len: 2, Mask: []byte{0x70, 0}, Xor: []byte{0, 0}},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: 2, Data: []byte{0, 0}},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xff, 0xff}, Xor: []byte{0x80, 0}},
-		w,
-	}}
 }
 
 // nodeElems are a node's elements.

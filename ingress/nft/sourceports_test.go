@@ -25,7 +25,7 @@ func opener(protocol string, from, to netip.AddrPort) []byte {
 	p := make([]byte, 32)
 	binary.BigEndian.PutUint16(p, from.Port())
 	binary.BigEndian.PutUint16(p[2:], to.Port())
-	at := udpCsum
+	at := 6 // of the checksum
 	switch protocol {
 	case spec.SCTP:
 		p[12], p[15], p[19], p[21], p[25], p[27], p[31] = 1, 20, 1, 1, 1, 1, 1

@@ -18,6 +18,8 @@ type Conn struct {
 	// Open is set for a connection of TCP or SCTP that was established and can still carry data.
 	Open bool
 	Mark uint32
+	// DstNAT is set if conntrack translates its destination.
+	DstNAT bool
 
 	family         uint8
 	orig, id, zone []byte
@@ -57,7 +59,7 @@ func Conns(family uint8) ([]Conn, error) {
 			case vnl.CTA_ZONE:
 				c.zone = v
 			case vnl.CTA_STATUS:
-				assured = u32of(v)&ipsAssured != 0
+				assured, c.DstNAT = u32of(v)&ipsAssured != 0, u32of(v)&IPSDstNAT != 0
 			case vnl.CTA_PROTOINFO:
 				tcp, sctp := Attr(v, vnl.CTA_PROTOINFO_TCP, ctaState), Attr(v, ctaProtoInfoSCTP, ctaState)
 				established = len(tcp) == 1 && tcp[0] >= vnl.TCP_CONNTRACK_ESTABLISHED && tcp[0] <= vnl.TCP_CONNTRACK_CLOSE_WAIT ||

@@ -69,6 +69,37 @@ func (e CTOrig) raw() (string, []netlink.Attribute) {
 	}
 }
 
+// CTReply loads something of a connection's reply direction.
+type CTReply struct {
+	expr.Any // none
+	Key, Reg uint32
+}
+
+func (e CTReply) raw() (string, []netlink.Attribute) {
+	return "ct", []netlink.Attribute{
+		{Type: unix.NFTA_CT_KEY, Data: be32(e.Key)},
+		{Type: unix.NFTA_CT_DREG, Data: be32(e.Reg)},
+		{Type: unix.NFTA_CT_DIRECTION, Data: []byte{1}}, // IP_CT_DIR_REPLY
+	}
+}
+
+// StoreAddr6 writes an address into the IPv6 header, and corrects the transport protocol's checksum. google/nftables
+// leaves that out, because this header has no checksum of its own.
+type StoreAddr6 struct {
+	expr.Any    // none
+	Reg, Offset uint32
+}
+
+func (e StoreAddr6) raw() (string, []netlink.Attribute) {
+	return "payload", []netlink.Attribute{
+		{Type: unix.NFTA_PAYLOAD_SREG, Data: be32(e.Reg)},
+		{Type: unix.NFTA_PAYLOAD_BASE, Data: be32(unix.NFT_PAYLOAD_NETWORK_HEADER)},
+		{Type: unix.NFTA_PAYLOAD_OFFSET, Data: be32(e.Offset)},
+		{Type: unix.NFTA_PAYLOAD_LEN, Data: be32(16)},
+		{Type: unix.NFTA_PAYLOAD_CSUM_FLAGS, Data: be32(unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR)},
+	}
+}
+
 // masqPorts is a masquerade to the ports from that in register min to that in
 // register max. google/nftables writes either the ports or the flags, and without
 // these the kernel ignores the ports.

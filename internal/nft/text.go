@@ -350,6 +350,10 @@ func (w *words) source(os []*operand, k kind) string {
 	switch {
 	case o.v != nil:
 		return value(k, o.v)
+	case slices.ContainsFunc(o.mask, func(b byte) bool { return b != 0xff }) && o.kind == hexMark:
+		return fmt.Sprintf("%s & %s ^ %s", o.text, value(o.kind, o.mask), value(o.kind, o.xor))
+	case slices.ContainsFunc(o.mask, func(b byte) bool { return b != 0xff }):
+		return fmt.Sprintf("%s & 0x%x ^ 0x%x", o.text, o.mask, o.xor)
 	case o.xor != nil && slices.ContainsFunc(o.xor, func(b byte) bool { return b != 0 }):
 		return fmt.Sprintf("%s ^ 0x%x", o.text, o.xor)
 	}
@@ -381,8 +385,8 @@ func (w *words) field(base, off, n uint32) operand {
 func (w *words) ct(data []byte) {
 	o := operand{len: 4, kind: host}
 	dir := ""
-	if Attr(data, unix.NFTA_CT_DIRECTION) != nil {
-		dir = "original "
+	if d := Attr(data, unix.NFTA_CT_DIRECTION); len(d) > 0 {
+		dir = []string{"original ", "reply "}[min(d[0], 1)]
 	}
 	switch key := u32of(Attr(data, unix.NFTA_CT_KEY)); key {
 	case unix.NFT_CT_STATE:
@@ -399,6 +403,10 @@ func (w *words) ct(data []byte) {
 		o = operand{text: "ct " + dir + "ip daddr", kind: address, len: 4}
 	case unix.NFT_CT_DST_IP6:
 		o = operand{text: "ct " + dir + "ip6 daddr", kind: address, len: 16}
+	case unix.NFT_CT_SRC_IP:
+		o = operand{text: "ct " + dir + "ip saddr", kind: address, len: 4}
+	case unix.NFT_CT_SRC_IP6:
+		o = operand{text: "ct " + dir + "ip6 saddr", kind: address, len: 16}
 	case unix.NFT_CT_PROTO_DST:
 		o = operand{text: "ct " + dir + "proto-dst", kind: port, len: 2}
 	default:

@@ -81,11 +81,18 @@ var (
 	EncryptedOut = Hook{Host, TableEncrypted, "untracked-out", Filter, Output, -300, "keeps VXLAN inside of WireGuard out of conntrack"}
 
 	// Packages vip/nft and vip/ipvs.
-	Balance  = Hook{Network, TableVIP, "prerouting", NAT, Prerouting, -100, "sends connections to a virtual IP to a replica (nft)"}
-	Refuse   = Hook{Network, TableVIP, "input", Filter, Input, 0, "refuses a virtual IP without replicas (nft)"}
-	Hairpin  = Hook{Network, TableVIP, "postrouting", NAT, Postrouting, 100, "lets a replica reach itself by its virtual IP (nft)"}
-	Marks    = Hook{Network, TableVIP, "prerouting", Filter, Prerouting, -150, "marks packets to a virtual IP for IPVS"}
-	FromIPVS = Hook{Network, TableVIP, "postrouting", Filter, Postrouting, 100, "restores client ports, and lets a replica reach itself (IPVS)"}
+	Balance = Hook{Network, TableVIP, "prerouting", NAT, Prerouting, -100, "sends connections to a virtual IP to a replica (nft)"}
+	Refuse  = Hook{Network, TableVIP, "input", Filter, Input, 0, "refuses a virtual IP without replicas; gives IPVS a stand-in for the client"}
+	Hairpin = Hook{Network, TableVIP, "postrouting", NAT, Postrouting, 100, "lets a replica reach itself by its virtual IP"}
+
+	// Package vip/ipvs.
+	TakeOver   = Hook{Network, TableVIP, "take-over", Filter, Prerouting, -150, "for an instant in an upgrade: holds connections that conntrack doesn't have yet (IPVS)"}
+	Choose     = Hook{Network, TableVIP, "choose", NAT, Prerouting, -100, "marks the first packet to a virtual IP, and has conntrack translate the others (IPVS)"}
+	Chosen     = Hook{Network, TableVIP, "chosen", Filter, Prerouting, -99, "gives that packet its virtual IP back (IPVS)"}
+	IPVSErrors = Hook{Network, TableVIP, "ipvs-errors", Route, Output, -160, "sends ICMP errors about that packet to its client (IPVS)"}
+	FromIPVS   = Hook{Network, TableVIP, "from-ipvs", Filter, Output, -300, "gives that packet its client's address back (IPVS)"}
+	Show       = Hook{Network, TableVIP, "show", Filter, Forward, 98, "shows IPVS the packets by which it counts connections"}
+	Shown      = Hook{Network, TableVIP, "shown", Filter, Forward, 101, "restores these packets after IPVS"}
 
 	CountRefused = Hook{Network, TableVIP, "count-refused", Filter, Input, 150, "counts connections to a virtual IP without replicas, after IPVS"}
 
@@ -100,7 +107,6 @@ var (
 	Errors    = Hook{Network, TableIngress, "errors", Route, Output, -150, "sends ICMP errors back by the node that the connection entered by"}
 	ToLocal   = Hook{Network, TableIngress, "local-tasks", NAT, Prerouting, -105, "balances ports published in mode local among this node's tasks"}
 	NoReplica = Hook{Network, TableIngress, "refuse", Filter, Input, 0, "refuses published ports without replicas"}
-	Away      = Hook{Network, TableIngress, "away", Filter, Postrouting, 100, "tells apart client ports on their way to other nodes (IPVS)"}
 
 	// These two exist only while a port from 32768 up is published.
 	SourcePorts    = Hook{Host, TablePublish, "source-ports", NAT, Postrouting, 96, "keeps packets to the outside off published ports"}
@@ -135,11 +141,14 @@ var (
 	// EgressLinks and EgressLinks6 have the addresses that stand for an egress address on a network's egress link.
 	EgressLinks  = netip.MustParsePrefix("241.0.0.0/8")
 	EgressLinks6 = netip.MustParsePrefix("fd53:686f:616c:2::/64")
+	// StandIns and StandIns6 have the addresses by which IPVS knows clients: theirs, with another first octet.
+	StandIns  = netip.MustParsePrefix("242.0.0.0/8")
+	StandIns6 = netip.MustParsePrefix("100::/8")
 )
 
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
-	Balance, Refuse, Hairpin, Marks, FromIPVS, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, Away, SourcePorts, SourcePortsOut,
+	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
 	ProxySource, ProxySlots,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
@@ -234,6 +243,9 @@ const (
 	MarkHash      uint32 = 0x60000000
 )
 
+// MarkCounted is a bit in the mark of connections that IPVS counts for least-conn. They stay off the fast path.
+const MarkCounted uint32 = 0x10000
+
 // MarkFloating marks packets in the host's namespace that a former holder takes. In a network's namespace,
 // it and the holder's number mark connections with an egress address.
 const MarkFloating uint32 = 0x30000000
@@ -276,6 +288,8 @@ var Values = []Value{
 	{"mark", Network, MarkWeighted, "the same, of a service that has weights (IPVS)"},
 	{"mark", Network, MarkLeastConn, "the same, with load balancing mode least-conn (IPVS)"},
 	{"mark", Network, MarkHash, "the same, with load balancing mode hash or random (IPVS)"},
+	{"mark", Network, MarkCounted, "a bit of connections that IPVS counts for least-conn"},
+	{"address", Network, fmt.Sprint(StandIns, ", ", StandIns6), "stand for clients in the table of IPVS"},
 	{"mark", Network, spec.NodeMarkBase, "and a node's number: connections to published ports that entered by the node; 0: by this one"},
 	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass"},
 	{"conntrack zone", Network, 1, "to 16382: connections that entered by the node of this number"},

@@ -17,12 +17,12 @@ func (w *walk) fastPath(r *route) {
 	if w.at.Netns == "" || p.Proto() != unix.IPPROTO_TCP && p.Proto() != unix.IPPROTO_UDP {
 		return
 	}
-	takes := r.dev != reserved.DevOut && (p.Mark == 0 || p.Mark == spec.NodeMarkBase && p.Dst().Addr().Is4())
+	takes := r.dev != reserved.DevOut && p.CTMark&reserved.MarkCounted == 0 && (p.Mark == 0 || p.Mark == spec.NodeMarkBase && p.Dst().Addr().Is4())
 	what := "once both sides have answered, the connection's packets bypass these rules"
 	if p.Proto() == unix.IPPROTO_UDP {
 		what = "after these rules have accepted the flow, its datagrams may bypass them"
-		if p.IIF == reserved.DevVXLAN { // those from other nodes need the host bypass, and a node without IPVS
-			takes = takes && w.node.Backends == nil && fastProgram(p.IIFIndex, netlink.HANDLE_MIN_EGRESS) != ""
+		if p.IIF == reserved.DevVXLAN { // those from other nodes need the host bypass
+			takes = takes && fastProgram(p.IIFIndex, netlink.HANDLE_MIN_EGRESS) != ""
 		}
 	}
 	if takes {

@@ -238,6 +238,9 @@ func (w *walk) follow(point string, d nft.Decision, p *nft.Packet) bool {
 		w.doubt(x)
 	}
 	for _, c := range d.Changes {
+		if c.Chain == reserved.Choose.Chain && ourTable(c.Table) && !c.Marks {
+			continue // the next chain takes it back
+		}
 		if s := w.step(point, c.What, fmt.Sprintf("table %s, chain %s", c.Table, c.Chain)); c.Marks {
 			s.Kind = cause.StepMark
 		}
@@ -610,7 +613,12 @@ func (w *walk) balance() (done bool, next *hop) {
 	to := bs[w.p.Pick%len(bs)]
 	w.p.SetDst(netip.AddrPortFrom(to, 0))
 	w.step("IPVS", "destination becomes "+nft.End(w.p.Dst()), fmt.Sprintf("virtual server of mark %#x", w.p.Mark))
-	w.p.Mark = 0
+	later := "conntrack sends the connection's later packets there, without IPVS"
+	if w.p.CTMark&reserved.MarkCounted != 0 {
+		later = "conntrack sends the connection's later packets there, and IPVS counts it for least-conn"
+	}
+	w.step("conntrack", later, "")
+	w.p.Mark = w.p.CTMark & spec.MarkKindMask
 	return true, &hop{to: w.at}
 }
 

@@ -39,7 +39,7 @@ import (
 type Config struct {
 	// Notices tell what changed since it was read. nil: everything is read in every Observe.
 	Notices *nl.Notices
-	IPVS    bool // virtual IPs use IPVS, which has its connections untracked
+	IPVS    bool // has no effect: the rules are the same for both data paths
 }
 
 // Dataplane implements policy.Dataplane. It holds no sockets. Its methods may be called from one
@@ -115,7 +115,7 @@ func (d *Dataplane) put(n policy.Network) error {
 	t := nft.Begin(family, policy.Table)
 	t.AddTable()
 	t.DelTable()
-	rs := ruleset(n, d.cfg.IPVS)
+	rs := ruleset(n)
 	rs.AddTo(t, func() { change(t, policy.Between(n, policy.Network{})) })
 	return t.Commit()
 }
@@ -135,28 +135,23 @@ func change(t *nft.Tx, o policy.Op) {
 	for _, e := range o.Del {
 		elems(del, e)
 	}
-	each := func(ls []policy.List, fn func(l policy.List, answer bool)) {
-		for _, l := range ls {
-			if fn(l, false); l.Way == policy.To {
-				fn(l, true)
-			}
+	for _, l := range o.Lists {
+		t.AddChain(nft.Chain{Name: chainOf(l)})
+		t.FlushChain(chainOf(l))
+		for _, r := range list(o.Network, l) {
+			t.AddRule(chainOf(l), r)
 		}
 	}
-	each(o.Lists, func(l policy.List, answer bool) { t.AddChain(nft.Chain{Name: chainOf(l, answer)}) })
-	each(o.Lists, func(l policy.List, answer bool) {
-		t.FlushChain(chainOf(l, answer))
-		for _, r := range list(o.Network, l, answer) {
-			t.AddRule(chainOf(l, answer), r)
-		}
-	})
 	for set, es := range del {
 		t.DelElems(set, es...)
 	}
 	for set, es := range add {
 		t.AddElems(set, es...)
 	}
-	each(o.DelLists, func(l policy.List, answer bool) { t.FlushChain(chainOf(l, answer)) })
-	each(o.DelLists, func(l policy.List, answer bool) { t.DelChain(chainOf(l, answer)) })
+	for _, l := range o.DelLists {
+		t.FlushChain(chainOf(l))
+		t.DelChain(chainOf(l))
+	}
 	for _, e := range o.Del {
 		for _, v6 := range familiesOf(o.Network) {
 			if !e.Addr.IsValid() {
@@ -173,15 +168,12 @@ func elems(to map[string][]nftables.SetElement, e policy.Entry) {
 	}
 	v6, key := e.Addr.Is6(), e.Addr.AsSlice()
 	put := func(set string, x nftables.SetElement) { to[name(set, v6)] = append(to[name(set, v6)], x) }
-	jump := func(answer bool) nftables.SetElement {
-		return nftables.SetElement{Key: key, VerdictData: &expr.Verdict{Kind: expr.VerdictJump, Chain: chainOf(e.List, answer)}}
-	}
+	jump := nftables.SetElement{Key: key, VerdictData: &expr.Verdict{Kind: expr.VerdictJump, Chain: chainOf(e.List)}}
 	switch {
 	case e.Way == policy.To:
-		put(mapTo, jump(false))
-		put(mapAnswer, jump(true))
+		put(mapTo, jump)
 	case e.Way == policy.From:
-		put(mapFrom, jump(false))
+		put(mapFrom, jump)
 	case e.ID != "":
 		put(setService+e.ID, nft.Key(key))
 	default:

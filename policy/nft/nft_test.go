@@ -112,15 +112,7 @@ func random(r *rand.Rand) model {
 // TestMatrix compares random policies with a plain model, by real connections between all ends.
 func TestMatrix(t *testing.T) {
 	needKernel(t)
-	t.Run("tracked", func(t *testing.T) { matrix(t, false) })
-	t.Run("untracked", func(t *testing.T) { matrix(t, true) }) // as IPVS has it
-}
-
-func matrix(t *testing.T, untracked bool) {
 	w := newWorld(t, services[0], services[0], services[1], services[2], services[2], "")
-	if untracked {
-		w.untrack()
-	}
 	r := seed(t)
 	rounds, conns, passed := 8, 0, 0
 	for round := range rounds {
@@ -291,12 +283,11 @@ func TestChange(t *testing.T) {
 	}
 }
 
-// TestVirtualIP: with IPVS, a connection to a virtual IP is refused in its midst, when its client
-// is no longer allowed.
+// TestVirtualIP: with IPVS, the rules see the virtual IP in a packet that conntrack doesn't know.
+// They refuse it if its client is not allowed.
 func TestVirtualIP(t *testing.T) {
 	needKernel(t)
 	w := newWorld(t, services[0], services[1])
-	w.untrack()
 	on := []spec.NetworkAttachment{{Network: network.ID}}
 	vip := netip.MustParseAddr("10.7.0.200")
 	m := model{net: network, services: []spec.Service{{ID: services[0], Spec: spec.ServiceSpec{Name: "a", Networks: on}},
@@ -316,7 +307,7 @@ func TestVirtualIP(t *testing.T) {
 			}
 			defer c.Close()
 			// Ports 40000 and 80, and the flag ACK.
-			_, err = c.Write([]byte{0x9c, 0x40, 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, tcpACK, 0, 1, 0, 0, 0, 0})
+			_, err = c.Write([]byte{0x9c, 0x40, 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x10, 0, 1, 0, 0, 0, 0})
 			return err
 		}); err != nil {
 			t.Fatal(err)

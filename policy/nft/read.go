@@ -47,7 +47,7 @@ func (d *Dataplane) observe(w policy.Network, now time.Time) (policy.Network, er
 	var err error
 	if p, ok := r.stale(w, stamp, now); !ok {
 		r = &reading{due: nl.NextSweep(now, listCost*len(w.Lists)+len(w.Entries)/2)}
-		err = nl.Do(w.Netns, func() error { return r.readAll(w, d.cfg.IPVS) })
+		err = nl.Do(w.Netns, func() error { return r.readAll(w) })
 	} else if p.size() > 0 {
 		err = nl.Do(w.Netns, func() error { return r.readParts(w, p) })
 	}
@@ -120,31 +120,28 @@ func setKind(set string) (kind, service string, ours bool) {
 	if service, ok := strings.CutPrefix(kind, setService); ok {
 		return setService, service, true
 	}
-	return kind, "", kind == setTasks || kind == mapTo || kind == mapFrom || kind == mapAnswer
+	return kind, "", kind == setTasks || kind == mapTo || kind == mapFrom
 }
 
 // listOf returns the list that a chain belongs to.
 func listOf(chain string) policy.List {
 	way, id, _ := strings.Cut(chain, "-")
-	if way == mapAnswer {
-		return policy.List{Way: policy.To, ID: id}
-	}
 	return policy.List{Way: policy.Way(way), ID: id}
 }
 
 // readAll reads the table of the current namespace.
-func (r *reading) readAll(w policy.Network, ipvs bool) error {
+func (r *reading) readAll(w policy.Network) error {
 	r.have, r.jumps = bare(w), map[jump]policy.List{}
 	t, err := nft.Read(family, policy.Table)
 	if err != nil || t == nil {
 		return err
 	}
 	h := &r.have
-	h.Policed, h.Fault = true, ruleset(w, ipvs).Fault(t)
+	h.Policed, h.Fault = true, ruleset(w).Fault(t)
 	h.Lists, h.Entries = map[policy.List]string{}, map[policy.Entry]bool{}
-	for name := range t.Chains {
-		if _, done := h.Lists[listOf(name)]; isList(name) && !done {
-			h.Lists[listOf(name)] = rulesOf(w, listOf(name), t.Chains)
+	for name, c := range t.Chains {
+		if isList(name) {
+			h.Lists[listOf(name)] = rulesOf(w, listOf(name), c)
 		}
 	}
 	for set := range t.Sets {
@@ -161,19 +158,13 @@ func (r *reading) readAll(w policy.Network, ipvs bool) error {
 			}
 		}
 	}
-	for j := range r.jumps {
-		r.checkAnswer(j.addr)
-	}
 	return nil
 }
 
-// rulesOf returns the rules that are wanted of a list, if its chains have them.
-func rulesOf(w policy.Network, l policy.List, chains map[string]*nft.KernelChain) string {
-	same := func(answer bool) bool {
-		c := chains[chainOf(l, answer)]
-		return c != nil && slices.EqualFunc(c.Rules, list(w, l, answer), func(k nft.KernelRule, r nft.Rule) bool { return k.Comment == r.Comment })
-	}
-	if rules, ok := w.Lists[l]; ok && same(false) && (l.Way != policy.To || same(true)) {
+// rulesOf returns the rules that are wanted of a list, if its chain has them.
+func rulesOf(w policy.Network, l policy.List, c *nft.KernelChain) string {
+	same := func(k nft.KernelRule, r nft.Rule) bool { return k.Comment == r.Comment }
+	if rules, ok := w.Lists[l]; ok && slices.EqualFunc(c.Rules, list(w, l), same) {
 		return rules
 	}
 	return other
@@ -204,9 +195,8 @@ func (r *reading) add(set string, e nft.Elem) {
 	case way != kind:
 		r.have.Fault = "map " + set + " leads to chain " + e.Chain
 	default:
-		if r.jumps[jump{kind, a}] = listOf(e.Chain); kind != mapAnswer {
-			r.have.Entries[policy.Entry{List: listOf(e.Chain), Addr: a}] = true
-		}
+		r.jumps[jump{kind, a}] = listOf(e.Chain)
+		r.have.Entries[policy.Entry{List: listOf(e.Chain), Addr: a}] = true
 	}
 }
 
@@ -216,19 +206,8 @@ func (r *reading) remove(e element) {
 	if kind == setService || kind == setTasks {
 		delete(r.have.Entries, policy.Entry{List: policy.List{ID: id}, Addr: e.addr})
 	} else if l, ok := r.jumps[jump{kind, e.addr}]; ok {
-		if delete(r.jumps, jump{kind, e.addr}); kind != mapAnswer {
-			delete(r.have.Entries, policy.Entry{List: l, Addr: e.addr})
-		}
-	}
-}
-
-// checkAnswer notes a fault unless an address leads to the same list in both directions.
-func (r *reading) checkAnswer(a netip.Addr) {
-	to, answer := r.jumps[jump{mapTo, a}], r.jumps[jump{mapAnswer, a}]
-	if to != answer && to.ID != "" {
-		r.have.Fault = "map " + mapAnswer + " lacks " + a.String()
-	} else if to != answer {
-		r.have.Fault = "map " + mapTo + " lacks " + a.String()
+		delete(r.jumps, jump{kind, e.addr})
+		delete(r.have.Entries, policy.Entry{List: l, Addr: e.addr})
 	}
 }
 
@@ -267,27 +246,16 @@ func (r *reading) readParts(w policy.Network, p parts) error {
 			r.add(e.set, x)
 		}
 	}
-	for e := range p.elems {
-		r.checkAnswer(e.addr)
-	}
 	return nil
 }
 
 func (r *reading) readList(w policy.Network, l policy.List) error {
-	chains := map[string]*nft.KernelChain{}
-	for _, answer := range []bool{false, true} {
-		if answer && l.Way != policy.To {
-			continue
-		}
-		c, err := nft.ReadChain(family, policy.Table, chainOf(l, answer))
-		if err != nil {
-			return err
-		} else if c != nil {
-			chains[c.Name] = c
-		}
+	c, err := nft.ReadChain(family, policy.Table, chainOf(l))
+	if err != nil {
+		return err
 	}
-	if delete(r.have.Lists, l); len(chains) > 0 {
-		r.have.Lists[l] = rulesOf(w, l, chains)
+	if delete(r.have.Lists, l); c != nil {
+		r.have.Lists[l] = rulesOf(w, l, c)
 	}
 	return nil
 }

@@ -41,8 +41,8 @@ func TestReadsByNotices(t *testing.T) {
 	}
 	a, own := w.ends[0].addrs[0], services[0]
 	damages := []string{
-		"flush map T to", "flush map T answer", "flush set T tasks", "flush set T svc-" + own, "flush chain T to-" + own,
-		"flush chain T answer-" + own, "insert rule T from-gone accept", "add chain T to-nobody", "flush chain T policy",
+		"flush map T to", "flush set T tasks", "flush set T svc-" + own, "flush chain T to-" + own,
+		"insert rule T from-gone accept", "add chain T to-nobody", "flush chain T policy",
 		"add set T svc-nobody { type ipv4_addr; elements = { 10.0.0.1 }; }", fmt.Sprintf("delete element T from { %s }", a),
 		"add element T to { 10.9.9.9 : jump to-gone }", "add element T from { 10.9.9.9 : accept }",
 	}

@@ -1,7 +1,6 @@
 package nft
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"slices"
 	"strings"
@@ -25,14 +24,10 @@ const (
 	setService = "svc-"    // and an ID: addresses of a service
 	mapTo      = "to"      // by destination: the chain that has its list
 	mapFrom    = "from"    // by source
-	mapAnswer  = "answer"  // by source: the list of its clients, for answers
-	setAsked   = "asked"   // which client has sent UDP from which port, to which port
 	setRefused = "refused" // what was refused, with a counter
 )
 
 const (
-	// answerTime is how long UDP answers may take, as conntrack has it for streams.
-	answerTime  = 2 * time.Minute
 	refusedTime = time.Hour
 	maxLearned  = 65536
 )
@@ -78,11 +73,10 @@ func sets() []nft.Set {
 	for _, v6 := range families {
 		a := addrType(v6)
 		out = append(out, nft.Set{Name: name(setTasks, v6), Key: a})
-		for _, m := range []string{mapTo, mapFrom, mapAnswer} {
+		for _, m := range []string{mapTo, mapFrom} {
 			out = append(out, nft.Set{Name: name(m, v6), Key: a, Data: &verdict})
 		}
 		out = append(out,
-			nft.Set{Name: name(setAsked, v6), Key: nftables.MustConcatSetType(a, port, port), Learns: true, Timeout: answerTime, Size: maxLearned},
 			nft.Set{Name: name(setRefused, v6), Key: nftables.MustConcatSetType(a, a, proto, port), Learns: true, Timeout: refusedTime, Size: maxLearned})
 	}
 	return out
@@ -120,13 +114,8 @@ func octet(off uint32, op expr.CmpOp, v byte) nft.Rule {
 	return nft.Of(nft.LoadTransport(1, off, 1), &expr.Cmp{Op: op, Register: 1, Data: []byte{v}})
 }
 
-// Offsets and values: RFC 9293 (TCP), RFC 9260 (SCTP), RFC 792 and RFC 4443 (ICMP).
+// Types of ICMP: RFC 792 and RFC 4443.
 const (
-	tcpFlags      = 13
-	tcpSYN        = 0x02
-	tcpACK        = 0x10
-	sctpChunk     = 12
-	sctpINIT      = 1
 	echoReply     = 0
 	echoRequest   = 8
 	lastICMPError = 12
@@ -134,31 +123,10 @@ const (
 	echoReply6    = 129
 )
 
-// begins are the matches of packets that begin a connection, but for UDP.
-var begins = []nft.Rule{
-	r(nft.L4Proto(unix.IPPROTO_TCP), nft.Of(nft.LoadTransport(1, tcpFlags, 1),
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpACK}, Xor: []byte{0}},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{tcpSYN}})),
-	r(nft.L4Proto(unix.IPPROTO_SCTP), octet(sctpChunk, expr.CmpOpEq, sctpINIT)),
-	r(nft.L4Proto(unix.IPPROTO_ICMP), octet(0, expr.CmpOpEq, echoRequest)),
-	r(nft.L4Proto(unix.IPPROTO_ICMPV6), octet(0, expr.CmpOpEq, echoRequest6)),
-}
-
 var ctEstablished = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED, expr.CmpOpNeq)
 
 func ctDirection(d byte) nft.Rule {
 	return nft.Of(&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{d}})
-}
-
-// udpKey loads the client's address and port, and the server's port. An answer has them the
-// other way round.
-func udpKey(v6, answer bool) nft.Rule {
-	client, server := uint32(0), uint32(2)
-	if answer {
-		client, server = server, client
-	}
-	n := addrRegs(v6)
-	return r(nft.NFProto(v6), nft.L4Proto(unix.IPPROTO_UDP), nft.Of(addr(!answer, v6, reg(0)), nft.LoadTransport(reg(n), client, 2), nft.LoadTransport(reg(n+1), server, 2)))
 }
 
 // addrRegs is how many registers an address takes.
@@ -171,8 +139,8 @@ func addrRegs(v6 bool) uint32 {
 
 // ruleset is the part of a network's table that doesn't depend on services. The chain "policy"
 // sees each packet after its destination was translated, so that it has the address and port of
-// the program, or with IPVS still the virtual IP.
-func ruleset(n policy.Network, ipvs bool) nft.Ruleset {
+// the program. With IPVS, a connection's first packet still has the virtual IP.
+func ruleset(n policy.Network) nft.Ruleset {
 	check := []nft.Rule{
 		r(nft.IIF("lo"), nft.Accept),
 		// Errors are about connections that were allowed, and neighbour discovery is between
@@ -200,14 +168,10 @@ func ruleset(n policy.Network, ipvs bool) nft.Ruleset {
 	unlisted := []nft.Rule{
 		r(ctEstablished, ctDirection(0), goTo(chainRefuse)),
 		r(ctEstablished, nft.Accept),
+		goTo(chainRefuse),
 	}
-	var refuse, untracked []nft.Rule
-	for _, b := range begins {
-		untracked = append(untracked, r(b, goTo(chainRefuse)))
-	}
+	var refuse []nft.Rule
 	for _, v6 := range families {
-		check = append(check, r(udpKey(v6, false), nft.Of(&expr.Dynset{SrcRegKey: reg(0), SetName: name(setAsked, v6), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: answerTime})))
-		untracked = append(untracked, r(udpKey(v6, true), nft.NotIn(name(setAsked, v6)), goTo(chainRefuse)), follow(true, mapAnswer, v6))
 		n := addrRegs(v6)
 		for _, p := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP, unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6} {
 			var port expr.Any = nft.LoadTransport(reg(2*n+1), 2, 2)
@@ -221,13 +185,6 @@ func ruleset(n policy.Network, ipvs bool) nft.Ruleset {
 				&expr.Dynset{SrcRegKey: reg(0), SetName: name(setRefused, v6), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: refusedTime, Exprs: []expr.Any{&expr.Counter{}}})))
 		}
 	}
-	if ipvs {
-		// What goes to a virtual IP comes from a client, never from a server.
-		toVIP := r(nft.Of(&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagDADDR: true}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)}), goTo(chainRefuse))
-		unlisted = append(append(unlisted, toVIP), untracked...)
-	} else {
-		unlisted = append(unlisted, goTo(chainRefuse))
-	}
 	refuse = append(refuse,
 		r(nft.L4Proto(unix.IPPROTO_TCP), nft.Because(Reason, nft.Of(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))),
 		// A client of SCTP takes "protocol unreachable" for an abort, and nothing else.
@@ -238,45 +195,30 @@ func ruleset(n policy.Network, ipvs bool) nft.Ruleset {
 		{Name: chainRefuse, Rules: refuse}, {Name: chainUnlisted, Rules: unlisted}, nft.At(reserved.Policy, check...)}}
 }
 
-// chainOf names the chain of a list. That of a list of clients has a second one, for answers.
-func chainOf(l policy.List, answer bool) string {
-	if answer {
-		return mapAnswer + "-" + l.ID
-	}
-	return string(l.Way) + "-" + l.ID
-}
+// chainOf names the chain of a list.
+func chainOf(l policy.List) string { return string(l.Way) + "-" + l.ID }
 
 // isList tells which chains have lists.
 func isList(chain string) bool {
 	way, id, ok := strings.Cut(chain, "-")
-	return ok && id != "" && (way == mapTo || way == mapFrom || way == mapAnswer)
+	return ok && id != "" && (way == mapTo || way == mapFrom)
 }
 
 // list are the rules of a list's chain. They return for a peer that is listed, and end in
-// "unlisted". For answers, source and destination are swapped, and the rest is refused.
-func list(n policy.Network, l policy.List, answer bool) []nft.Rule {
-	listed, rest := nft.Return, goTo(chainUnlisted)
-	if answer {
-		listed, rest = nft.Accept, goTo(chainRefuse)
-	}
+// "unlisted".
+func list(n policy.Network, l policy.List) []nft.Rule {
 	var out []nft.Rule
 	if l.ID == policy.Gone {
-		if out = append(out, r(ctEstablished, nft.Return)); answer {
-			out = []nft.Rule{nft.Accept}
-		}
+		out = append(out, r(ctEstablished, nft.Return))
 	}
-	peerSends := (l.Way == policy.To) != answer
+	peerSends := l.Way == policy.To
 	for _, a := range spec.ParseAllows(strings.Fields(n.Lists[l])) {
 		var port nft.Rule
 		if a.Port != 0 {
-			off := uint32(2)
-			if answer {
-				off = 0
-			}
 			if port = nft.L4Proto(protocols[a.Protocol]); a.Protocol == "" { // of ICMP, other things are there
 				port = r(not(unix.IPPROTO_ICMP), not(unix.IPPROTO_ICMPV6))
 			}
-			port = r(port, nft.Of(nft.LoadTransport(1, off, 2), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{byte(a.Port >> 8), byte(a.Port)}}))
+			port = r(port, nft.Of(nft.LoadTransport(1, 2, 2), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{byte(a.Port >> 8), byte(a.Port)}}))
 		}
 		for _, v6 := range familiesOf(n) {
 			peer := nft.Of(addr(peerSends, v6, 1))
@@ -300,10 +242,10 @@ func list(n policy.Network, l policy.List, answer bool) []nft.Rule {
 					}
 				}
 			}
-			out = append(out, r(nft.NFProto(v6), peer, port, listed))
+			out = append(out, r(nft.NFProto(v6), peer, port, nft.Return))
 		}
 	}
-	out = append(out, rest)
+	out = append(out, goTo(chainUnlisted))
 	for i := range out {
 		out[i].Comment = "shoal " + nft.Digest(family, out[i].Exprs...)
 	}

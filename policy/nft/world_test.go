@@ -126,7 +126,7 @@ func newWorld(t testing.TB, ids ...string) *world {
 				}
 			}
 			// The load balancer of nftables has connections tracked.
-			return nft.Ruleset{Family: family, Name: "lb", Chains: []nft.Chain{nft.At(reserved.Marks, nft.Join(ctEstablished, nft.Accept))}}.Write()
+			return nft.Ruleset{Family: family, Name: "lb", Chains: []nft.Chain{nft.At(reserved.Entered, nft.Join(ctEstablished, nft.Accept))}}.Write()
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -136,18 +136,6 @@ func newWorld(t testing.TB, ids ...string) *world {
 		w.serve(e)
 	}
 	return w
-}
-
-// untrack keeps all connections untracked.
-func (w *world) untrack() {
-	for i := range 2 {
-		w.data[i] = New(Config{IPVS: true})
-		if err := nl.Do(w.netns(i), func() error {
-			return nft.Ruleset{Family: family, Name: "lb", Chains: []nft.Chain{nft.At(reserved.RawIn, nft.Notrack)}}.Write()
-		}); err != nil {
-			w.t.Fatal(err)
-		}
-	}
 }
 
 // network is the one that the tasks are on.

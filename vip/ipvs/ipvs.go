@@ -1,91 +1,3 @@
-// Package ipvs is the VIP data path of the kernel's IP Virtual Server, with a
-// small nftables table of our own beside it.
-//
-// What it keeps in each overlay namespace, per address family:
-//
-//	IPVS   FWM 0x10000002 rr                   one service per VIP, by firewall mark,
-//	         -> 10.0.1.10:0 Masq 1             so that any port and protocol is balanced
-//	table ip shoal-vip {
-//	  map marks  { type ipv4_addr : mark       ; elements = { 10.0.1.2 : 0x10000002 } }
-//	  set served { type ipv4_addr              ; elements = { 10.0.1.2 } }
-//	  map self   { type ipv4_addr . ipv4_addr : ipv4_addr ; elements = { 10.0.1.10 . 10.0.1.10 : 169.254.1.1 } }
-//	  map back   { type ipv4_addr : ipv4_addr  ; elements = { 10.0.1.10 : 10.0.1.10 } }
-//	  chain prerouting { type filter hook prerouting priority mangle;
-//	    ip daddr 169.254.1.1 meta l4proto { tcp, udp, sctp } ip daddr set ip saddr map @back
-//	    ip daddr @served jump to-vip
-//	    meta l4proto { tcp, udp, sctp } meta mark set ip daddr map @marks }
-//	  chain postrouting { type filter hook postrouting priority srcnat;
-//	    meta l4proto { tcp, udp, sctp } ip saddr set ip saddr . ip daddr map @self
-//	    ip saddr @served jump from-vip }
-//	}
-//
-// No rule depends on a service; adding one is an element and an IPVS service.
-// A service with another policy than round robin has another scheduler, and another mark:
-// see policy.go.
-//
-// # Opening, draining, closing
-//
-// A VIP's element in map marks is what lets new connections in. It is there
-// while a backend has weight 1. IPVS finds the connections it knows without
-// looking at the mark, so when only draining backends are left the element
-// goes: their connections continue, while new ones reach the local TCP stack,
-// which refuses them at once. (Leaving the element would refuse them as well,
-// but log "no destination available" for each.)
-//
-// With vs.expire_nodest_conn a connection whose backend was deleted is reset at
-// its next packet, and a UDP flow moves to another backend.
-//
-// # Hairpin
-//
-// A backend that is balanced to itself would get packets from its own address,
-// which its kernel drops. The maps self and back swap the address to
-// 169.254.1.1 and back, without connection tracking.
-//
-// # One source port, used both directly and by the VIP
-//
-// IPVS keeps the client's source port and tells replies apart by (client, port,
-// backend, port) alone. If a client uses one port for a connection to
-// backend:80 and for another to VIP:80, the server sees one connection where
-// there are two, and IPVS rewrites the replies of both. Linux picks source
-// ports per destination, so this happens by chance, ever more often the more
-// connections to the VIP there were in the last two minutes (IPVS's TIME_WAIT).
-// Without what follows, measured with 6.1: the direct connection hangs as soon
-// as the one by the VIP is opened; opened second, it can't be opened at all,
-// also when the first one has ended; and what is asked directly over UDP is
-// answered by the VIP.
-//
-// Connection tracking can't close this: translation back of a reply happens in
-// prerouting, before IPVS looks, so at that point both look alike again, and
-// vs.conntrack=1 changes nothing about it. What does close it is that IPVS
-// itself never sees a port that direct connections use: chains to-vip and
-// from-vip flip the upper four bits of the client's port in packets to a VIP
-// and from a VIP (and in the packets quoted by ICMP errors, or PMTU discovery
-// and "port unreachable" would break). The ephemeral ports 32768-60999
-// (ip_local_port_range, ip(7)) become 4096-32767, which is disjoint. It is a
-// bijection and its own inverse: no state, nothing to run out of, and two
-// clients or connections that were distinct stay so. Ports with upper bits 0000
-// or 1111 are left alone, so that no client seems to use port 0 or a privileged
-// one. What remains: a client that itself picks a port outside of the ephemeral
-// range: below, another connection of its own may have the image; with upper
-// bits 0000 or 1111, the image is the port itself. SCTP is not flipped: Linux
-// gives a port to no two SCTP sockets at a time (sctp_get_port_local), so nothing
-// collides by chance, and rewriting its checksum takes Linux 5.10.
-//
-// # moby/ipvs
-//
-// It is wrapped here and shows nowhere else: a Handle isn't safe for
-// concurrent use and its socket keeps a namespace alive, so each operation
-// opens one and closes it; its way to ask for one service takes any error for
-// absence; if the IPVS module can't be loaded when it is
-// first used, it never tries again, so [Probe] looks before.
-//
-// Listing backends takes a netlink dump per service. /proc/net/ip_vs has all in
-// one read, but leaves services out where it goes from one page to the next
-// when other namespaces have services too (ip_vs_info_seq_next walks those of
-// all namespaces, ip_vs_info_array counts those of one; seen with 6.1). What it
-// does list is right. So the services are listed by netlink, one dump, and the
-// backends are taken from /proc, or by a dump of their own for the few
-// services that /proc left out.
 package ipvs
 
 import (
@@ -97,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -124,18 +35,17 @@ import (
 // which is that of the process's first thread.
 const procFile = "/proc/thread-self/net/ip_vs"
 
-// timeouts of idle connections. IPVS's own default for TCP is 900 s. The others
-// are IPVS's defaults, written to be independent of it; for UDP see
-// [kern.MinIdle]. SCTP's are built in (900 s established), and enough: its
-// heartbeat comes every 30 s (RFC 9260, section 16). moby/ipvs takes whole
-// seconds.
-var timeouts = ipvs.Config{TimeoutTCP: kern.MinIdle * time.Second, TimeoutTCPFin: 120 * time.Second, TimeoutUDP: 300 * time.Second}
+// timeouts of IPVS's own entries, which only count connections. That of UDP ends before conntrack's: a flow that
+// begins again is balanced again. moby/ipvs takes whole seconds.
+var timeouts = ipvs.Config{TimeoutTCP: kern.MinIdle * time.Second, TimeoutTCPFin: 10 * time.Second, TimeoutUDP: 20 * time.Second}
 
 // sysctls of every overlay namespace (kernel: Documentation/networking/ipvs-sysctl.rst).
 var sysctls = []struct{ key, value string }{
 	{"net.ipv4.vs.expire_nodest_conn", "1"},
 	{"net.ipv4.vs.expire_quiescent_template", "1"},
-	{"net.ipv4.vs.conntrack", "0"},
+	{"net.ipv4.vs.sloppy_tcp", "1"},
+	{"net.ipv4.vs.snat_reroute", "0"},
+	{"net.ipv4.vs.conntrack", "1"},
 }
 
 // Config of a Dataplane. The zero value is ready.
@@ -172,25 +82,28 @@ func (d *Dataplane) Observe(ctx context.Context, want vip.State) (vip.State, err
 	return d.reader.Observe(ctx, want)
 }
 
-// anySettingsFault also checks the times of conntrack. Connections to a VIP are not tracked, but those beside it are.
+// anySettingsFault also checks the times of conntrack.
 func anySettingsFault(w vip.Network) string {
 	return cmp.Or(kern.IdleFault(), kern.ICMPFault(w), settingsFault())
 }
 
 // concerns returns the VIP that a notice of the table is about.
 func concerns(e nl.Event) (netip.Addr, bool) {
-	if e.Set == mapMarks || e.Set == setServed {
+	switch e.Set {
+	case mapMarks:
 		return netip.AddrFromSlice(e.Key)
+	case kern.SetLeaving:
+		return netip.AddrFromSlice(e.Key[:len(e.Key)/2])
 	}
-	return netip.Addr{}, (e.Set == mapSelf || e.Set == mapBack) && e.Key != nil
+	return netip.Addr{}, e.Set == kern.SetHairpin && e.Key != nil
 }
 
 // server gathers what is found of one VIP.
 type server struct {
 	vip.Server
-	served, service bool
-	elem            uint32    // mark that new connections get; 0: none
-	services        []service // one for each scheduler
+	service  bool
+	elem     uint32    // mark that new connections get; 0: none
+	services []service // one for each scheduler
 }
 
 func markOf(n vip.Network, a netip.Addr) uint32 {
@@ -252,8 +165,6 @@ func observe(w vip.Network, scope kern.Scope, h *vip.Network) error {
 			s.Fault = "its address is missing on lo"
 		case !s.service:
 			s.Fault = "its IPVS service is missing"
-		case !s.served:
-			s.Fault = "its element in set served is missing"
 		}
 		h.Servers = append(h.Servers, s.Server)
 	}
@@ -265,9 +176,6 @@ func observe(w vip.Network, scope kern.Scope, h *vip.Network) error {
 func settingsFault() string {
 	for _, s := range sysctls {
 		v, err := nl.Sysctl(s.key)
-		if errors.Is(err, fs.ErrNotExist) && s.value == "0" {
-			continue // vs.conntrack: a kernel without CONFIG_IP_VS_NFCT
-		}
 		if err != nil {
 			return err.Error()
 		}
@@ -304,9 +212,9 @@ func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Networ
 		return nil
 	}
 	sets := map[string][]nft.Elem{}
-	for _, name := range []string{mapMarks, setServed, mapSelf, mapBack} {
+	for _, name := range []string{mapMarks, kern.SetLeaving, kern.SetHairpin} {
 		read := kern.Elems
-		if name == mapMarks || name == setServed {
+		if name == mapMarks {
 			read = scope.Elems
 		}
 		es, err := read(f, name)
@@ -327,37 +235,12 @@ func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Networ
 		s := get(a)
 		s.Open, s.elem = true, binary.NativeEndian.Uint32(e.Val)
 	}
-	for _, e := range sets[setServed] {
-		if a, ok := netip.AddrFromSlice(e.Key); ok {
-			get(a).served = true
+	for _, e := range sets[kern.SetLeaving] {
+		if v, _, ok := kern.Pair(e.Key, f); ok {
+			get(v).Stale = true
 		}
 	}
-	// An endpoint is local when both maps have it, right.
-	as, _ := kern.Hairpin(w, f)
-	back := map[netip.Addr]bool{}
-	for _, e := range sets[mapBack] {
-		a, ok := netip.AddrFromSlice(e.Key)
-		if b, ok2 := netip.AddrFromSlice(e.Val); ok && ok2 {
-			back[a] = a == b
-		}
-	}
-	for _, e := range sets[mapSelf] {
-		if len(e.Key) != int(2*f.Len) {
-			continue
-		}
-		a, _ := netip.AddrFromSlice(e.Key[:f.Len])
-		b, _ := netip.AddrFromSlice(e.Key[f.Len:])
-		v, _ := netip.AddrFromSlice(e.Val)
-		if a != b || v != as || !back[a] {
-			h.Fault = "hairpin maps are damaged"
-			continue
-		}
-		delete(back, a)
-		h.Locals = append(h.Locals, a)
-	}
-	if len(back) > 0 {
-		h.Fault = "hairpin maps are damaged"
-	}
+	kern.ReadHairpins(sets[kern.SetHairpin], f, h)
 	return nil
 }
 
@@ -513,32 +396,30 @@ func parseDest(w []string) (dest, error) {
 	if i < 0 {
 		return d, fmt.Errorf("no port in %q", w[1])
 	}
-	host, port := w[1][:i], w[1][i+1:]
-	p, err := strconv.ParseUint(port, 16, 16)
+	end, err := parseEnd(strings.Trim(w[1][:i], "[]"), w[1][i+1:])
 	if err != nil {
 		return d, err
 	}
-	if h, ok := strings.CutPrefix(host, "["); ok {
-		d.addr, err = netip.ParseAddr(strings.TrimSuffix(h, "]"))
-	} else {
-		var b []byte
-		b, err = hex.DecodeString(host)
-		if a, ok := netip.AddrFromSlice(b); ok {
-			d.addr = a
-		} else if err == nil {
-			err = fmt.Errorf("no address in %q", w[1])
-		}
-	}
-	if err != nil {
-		return d, err
-	}
-	d.port, d.forward = uint16(p), w[2]
+	d.addr, d.port, d.forward = end.Addr(), end.Port(), w[2]
 	d.weight, err = strconv.Atoi(w[3])
 	for _, n := range w[4:] { // active and inactive
 		more, _ := strconv.Atoi(n)
 		d.conns += more
 	}
 	return d, err
+}
+
+// parseEnd reads an address and a port as the files of IPVS have them: all but an IPv6 address in plain hexadecimal.
+func parseEnd(host, port string) (netip.AddrPort, error) {
+	p, err := strconv.ParseUint(port, 16, 16)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	if b, err := hex.DecodeString(host); err == nil && len(b) == 4 {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(b)), uint16(p)), nil
+	}
+	a, err := netip.ParseAddr(host)
+	return netip.AddrPortFrom(a, uint16(p)), err
 }
 
 // Apply implements vip.Dataplane.
@@ -562,6 +443,11 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 
 func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 	n := op.Want
+	if !kern.OnlyHairpins(op) {
+		if err := prepare(n); err != nil {
+			return fmt.Errorf("network %s: %w", n.Name, err)
+		}
+	}
 	for _, f := range kern.Families(n) {
 		rs := rules(n, f)
 		if kern.OnlyHairpins(op) && rs.WriteElems() == nil {
@@ -572,7 +458,7 @@ func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 			return fmt.Errorf("network %s: %w", n.Name, err)
 		}
 	}
-	if err := errors.Join(settings(), kern.SetICMP(n)); err != nil {
+	if err := errors.Join(kern.SetIdle(), kern.SetICMP(n)); err != nil {
 		return fmt.Errorf("network %s: %w", n.Name, err)
 	}
 	hdr := n
@@ -584,27 +470,30 @@ func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 	return errors.Join(setServers(ops)...)
 }
 
+// prepare makes a namespace ready for the rules.
+func prepare(n vip.Network) error {
+	finish, err := takeOver(n)
+	if err != nil {
+		return err
+	}
+	if err := settings(); err != nil {
+		return err
+	}
+	return finish()
+}
+
 // ApplyAll implements reconcile.Batcher: servers of one network share nftables
 // transactions.
 func (d *Dataplane) ApplyAll(ctx context.Context, ops []reconcile.Op) []error {
 	d.reader.Applying(ops...)
-	return kern.Batch(ctx, ops, d.Apply, setServers, func(ops []vip.DelServer) []error {
-		errs := make([]error, len(ops))
-		for i, op := range ops {
-			errs[i] = delServer(op)
-		}
-		return errs
-	})
+	return kern.Batch(ctx, ops, d.Apply, setServers, delServers)
 }
 
 func settings() error {
 	for _, s := range sysctls {
-		if err := nl.SetSysctl(s.key, s.value); err != nil && !(errors.Is(err, fs.ErrNotExist) && s.value == "0") {
+		if err := nl.SetSysctl(s.key, s.value); err != nil {
 			return err
 		}
-	}
-	if err := kern.SetIdle(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
 	h, err := ipvs.New("")
 	if err != nil {
@@ -664,9 +553,6 @@ func setSome(ops []vip.SetServer) error {
 			}
 			mine = append(mine, op)
 			key := op.Want.VIP.AsSlice()
-			if op.Have.Fault != "" || len(op.Have.Backends) == 0 {
-				before.AddElems(setServed, nft.Key(key))
-			}
 			if len(op.Want.Takes()) > 0 {
 				continue
 			}
@@ -678,9 +564,13 @@ func setSome(ops []vip.SetServer) error {
 			return fail(err)
 		}
 		var leave []func() error
-		began := false
+		began, removes := false, false
 		for _, op := range mine {
-			p, b, l, err := setService(h, f, op.Want)
+			p, b, l, err := setService(h, f, op.Want, func(backend netip.Addr) {
+				after.AddElems(kern.SetLeaving, nft.Key(kern.Way{VIP: op.Want.VIP, Backend: backend}.Key()))
+				removes = true
+			})
+			removes = removes || op.Have.Stale || op.Have.Fault != ""
 			var other *noSchedulerError
 			if errors.As(err, &other) {
 				lacks = append(lacks, fail(err))
@@ -713,6 +603,12 @@ func setSome(ops []vip.SetServer) error {
 				return fail(err)
 			}
 		}
+		if !removes {
+			continue
+		}
+		if err := dropLeaving(f, mine); err != nil {
+			return fail(err)
+		}
 	}
 	return errors.Join(lacks...)
 }
@@ -720,8 +616,8 @@ func setSome(ops []vip.SetServer) error {
 // setService makes a VIP's service and the backends that take connections. It returns what the
 // service is like, whether a backend began to take connections, and what ends the others or deletes
 // them. If the kernel lacks the scheduler, the service has round robin, and the error is a
-// noSchedulerError.
-func setService(h *ipvs.Handle, f kern.Family, w vip.Server) (p plan, began bool, leave []func() error, lacks error) {
+// noSchedulerError. It calls removed with each backend that will be deleted.
+func setService(h *ipvs.Handle, f kern.Family, w vip.Server, removed func(netip.Addr)) (p plan, began bool, leave []func() error, lacks error) {
 	p = planOf(w.Policy, w.Backends)
 	fail := func(err error) (plan, bool, []func() error, error) { return p, false, nil, err }
 	s := ipvsService(f, p, w.Mark)
@@ -780,10 +676,11 @@ func setService(h *ipvs.Handle, f kern.Family, w vip.Server) (p plan, began bool
 			return err
 		})
 	}
-	for _, d := range left {
+	for a, d := range left {
+		removed(a)
 		leave = append(leave, func() error { return delDest(h, s, d) })
 	}
-	more, err := tidy(h, f, w, p.sched)
+	more, err := tidy(h, f, w, p.sched, removed)
 	if err != nil {
 		return fail(err)
 	}
@@ -825,41 +722,6 @@ func delDest(h *ipvs.Handle, s *ipvs.Service, d *ipvs.Destination) error {
 	return nil
 }
 
-func delServer(op vip.DelServer) error {
-	v := op.Have.VIP
-	f := kern.Of(v)
-	fail := func(err error) error { return fmt.Errorf("%s: %w", op.Object(), err) }
-	t := kern.Begin(f)
-	if err := kern.Del(t, f, mapMarks, v.AsSlice()); err != nil {
-		return fail(err)
-	}
-	if err := t.Commit(); err != nil {
-		return fail(err)
-	}
-	h, err := ipvs.New("")
-	if err != nil {
-		return fail(fmt.Errorf("IPVS netlink: %w", err))
-	}
-	defer h.Close()
-	for _, x := range schedulers {
-		if err := delService(h, ipvsService(f, plan{sched: x}, markOf(op.Network, v))); err != nil {
-			return fail(err)
-		}
-	}
-	t = kern.Begin(f)
-	if err := kern.Del(t, f, setServed, v.AsSlice()); err != nil {
-		return fail(err)
-	}
-	if err := t.Commit(); err != nil {
-		return fail(err)
-	}
-	// The address last: while it is there, clients are refused at once.
-	if err := kern.DelAddr(v); err != nil {
-		return fail(err)
-	}
-	return nil
-}
-
 // Probe tells whether this kernel can carry the data path, by building one VIP
 // in a namespace of its own that ends with the call. It loads the modules where
 // it can. The error is one line: what is missing, and what to do about it.
@@ -868,7 +730,7 @@ func Probe() error { return nl.DoNew(probe) }
 func probe() error {
 	// moby/ipvs looks the module up once per process: not before it is there.
 	if _, err := os.Stat(procFile); err != nil {
-		out, merr := exec.Command("modprobe", "-a", "ip_vs", "ip_vs_rr").CombinedOutput()
+		out, merr := loadModules()
 		if _, err := os.Stat(procFile); err != nil {
 			return noIPVS(string(out), merr)
 		}
@@ -876,7 +738,10 @@ func probe() error {
 	n := vip.Network{Name: "probe", Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}}
 	a := netip.MustParseAddr("10.0.0.2")
 	if err := rules(n, kern.V4).Write(); err != nil {
-		return fmt.Errorf("no nftables in this kernel, which the IPVS data path needs, too: run 'modprobe nf_tables': %w", err)
+		return fmt.Errorf("no nftables with NAT in this kernel, which the IPVS data path needs, too: run 'modprobe -a nf_tables nft_nat': %w", err)
+	}
+	if err := kern.ProbeFlows(kern.V4); err != nil {
+		return fmt.Errorf("the IPVS data path can't read tracked connections: run 'modprobe nf_conntrack_netlink': %w", err)
 	}
 	if err := settings(); err != nil {
 		return fmt.Errorf("this kernel's IPVS is too old or built without a setting that Shoal needs: %w", err)

@@ -92,16 +92,15 @@ func TestConformance(t *testing.T) {
 			{Name: "all addresses", Do: func(tb testing.TB, ns string, s vip.Server) { viptest.Sh(tb, "ip -n "+ns+" addr flush dev lo") }},
 			{Name: "table", Do: nft(func(vip.Server) string { return "delete table ip shoal-vip" })},
 			{Name: "element", Do: nft(func(s vip.Server) string { return "delete element ip shoal-vip marks { " + v(s) + " }" })},
-			{Name: "served", Do: nft(func(s vip.Server) string { return "delete element ip shoal-vip served { " + v(s) + " }" })},
-			{Name: "hairpin", Do: nft(func(s vip.Server) string { return "flush map ip shoal-vip self" })},
-			{Name: "hairpin back", Do: nft(func(s vip.Server) string { return "flush map ip shoal-vip back" })},
-			{Name: "chain to-vip", Do: nft(func(s vip.Server) string { return "flush chain ip shoal-vip to-vip" })},
+			{Name: "hairpin", Do: nft(func(s vip.Server) string { return "flush set ip shoal-vip hairpin" })},
+			{Name: "left over", Do: nft(func(s vip.Server) string { return "add element ip shoal-vip leaving { " + v(s) + " . 10.213.7.199 }" })},
+			{Name: "chain restore", Do: nft(func(s vip.Server) string { return "flush chain ip shoal-vip restore" })},
 			{Name: "table dormant", Do: nft(func(vip.Server) string { return "add table ip shoal-vip { flags dormant ; }" })},
 			{Name: "chain added", Do: nft(func(vip.Server) string {
 				return "add chain ip shoal-vip odd { type filter hook prerouting priority -400 ; policy drop ; } ; add rule ip shoal-vip odd drop"
 			})},
 			{Name: "policy", Do: nft(func(vip.Server) string { return "chain ip shoal-vip postrouting { policy drop ; }" })},
-			{Name: "prerouting", Do: nft(func(s vip.Server) string { return "flush chain ip shoal-vip prerouting" })},
+			{Name: "prerouting", Do: nft(func(s vip.Server) string { return "flush chain ip shoal-vip choose" })},
 			{Name: "postrouting", Do: nft(func(s vip.Server) string {
 				return "flush chain ip shoal-vip postrouting ; delete chain ip shoal-vip postrouting"
 			})},

@@ -156,7 +156,7 @@ func (x service) idle() bool {
 
 // tidy returns what takes from a VIP's other services the backends that it has no more, and
 // deletes those services that have no connections.
-func tidy(h *ipvs.Handle, f kern.Family, w vip.Server, current sched) (leave []func() error, err error) {
+func tidy(h *ipvs.Handle, f kern.Family, w vip.Server, current sched, removed func(netip.Addr)) (leave []func() error, err error) {
 	for _, o := range schedulers {
 		if o == current {
 			continue
@@ -176,6 +176,9 @@ func tidy(h *ipvs.Handle, f kern.Family, w vip.Server, current sched) (leave []f
 		for _, d := range have {
 			a, _ := netip.AddrFromSlice(d.Address)
 			if _, ok := w.Backend(a); !ok {
+				if a.Is6() == f.V6 {
+					removed(a)
+				}
 				leave = append(leave, func() error { return delDest(h, s, d) })
 			}
 		}

@@ -2,6 +2,7 @@ package ipvs
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
@@ -10,124 +11,159 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/internal/kern"
 )
 
-const (
-	mapMarks  = "marks"
-	setServed = "served"
-	mapSelf   = "self"
-	mapBack   = "back"
-)
-
-// rules is the table of one network and family, but for the elements of servers.
-func rules(n vip.Network, f kern.Family) nft.Ruleset {
-	addr, mark := f.Type, nftables.TypeMark
-	self := nft.Set{Name: mapSelf, Key: nftables.MustConcatSetType(addr, addr), Data: &addr, Fixed: true}
-	back := nft.Set{Name: mapBack, Key: addr, Data: &addr, Fixed: true}
-	var pre []nft.Rule
-	if as, ok := kern.Hairpin(n, f); ok {
-		for _, a := range kern.Locals(n, f) {
-			self.Elems = append(self.Elems, nftables.SetElement{Key: slices.Concat(a.AsSlice(), a.AsSlice()), Val: as.AsSlice()})
-			back.Elems = append(back.Elems, nftables.SetElement{Key: a.AsSlice(), Val: a.AsSlice()})
-		}
-		pre = append(pre, nft.Join(
-			nft.Of(f.LoadDst(1), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: as.AsSlice()}), kern.Protocols,
-			nft.Of(f.LoadSrc(1), &expr.Lookup{SourceRegister: 1, DestRegister: 1, IsDestRegSet: true, SetName: mapBack}, f.StoreDst(1))))
-	}
-	pre = append(pre,
-		nft.Join(nft.Of(f.LoadDst(1)), nft.In(setServed), nft.Jump(toVIP)),
-		nft.Join(kern.Protocols, nft.Of(
-			f.LoadDst(1),
-			&expr.Lookup{SourceRegister: 1, DestRegister: 1, IsDestRegSet: true, SetName: mapMarks},
-			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})))
-	return nft.Ruleset{Family: f.NF, Name: kern.Table,
-		Sets: []nft.Set{{Name: mapMarks, Key: addr, Data: &mark}, {Name: setServed, Key: addr}, self, back, kern.RefusedSet(f)},
-		Chains: []nft.Chain{
-			{Name: toVIP, Rules: flips(f, true)},
-			{Name: fromVIP, Rules: flips(f, false)},
-			nft.At(reserved.Marks, pre...),
-			kern.RefusedChain(n, f),
-			nft.At(reserved.FromIPVS,
-				nft.Join(kern.Protocols, nft.Of(
-					f.LoadSrc(f.Reg(0)), f.LoadDst(f.Reg(1)),
-					&expr.Lookup{SourceRegister: f.Reg(0), DestRegister: 1, IsDestRegSet: true, SetName: mapSelf},
-					f.StoreSrc(1))),
-				nft.Join(nft.Of(f.LoadSrc(1)), nft.In(setServed), nft.Jump(fromVIP))),
-		}}
-}
+const mapMarks = "marks"
 
 // Chains that others jump to.
 const (
-	toVIP   = "to-vip"
-	fromVIP = "from-vip"
+	chainShow    = "show-counted"
+	chainRestore = "restore"
 )
 
-// Offsets: RFC 9293 (TCP), RFC 768 (UDP), RFC 792 and 4443 (ICMP).
+// Offsets and flags: RFC 9293 (TCP), RFC 792 and 4443 (ICMP).
 const (
-	tcpCsum  = 16
-	udpCsum  = 6
+	tcpFlags = 13
+	tcpSYN   = 0x02
+	tcpRST   = 0x04
+	tcpACK   = 0x10
 	icmpCsum = 2
 	icmpHdr  = 8 // the quoted packet begins here
 )
 
-// flips are the rules that flip the client's port: in packets to a VIP the
-// source port, and in ICMP errors the destination port of the packet they
-// quote, which came from the VIP; in packets from a VIP the other way round.
-func flips(f kern.Family, toVIP bool) []nft.Rule {
-	port, quoted := uint32(0), uint32(2)
-	if !toVIP {
-		port, quoted = 2, 0
+// Registers of 16 octets.
+const first, second = 1, 2
+
+var (
+	isTCP       = nft.L4Proto(unix.IPPROTO_TCP)
+	translated  = nft.CTBits(expr.CtKeySTATUS, nft.IPSDstNAT, expr.CmpOpNeq)
+	isNew       = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
+	established = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED, expr.CmpOpNeq)
+	counted     = nft.CTBits(expr.CtKeyMARK, reserved.MarkCounted, expr.CmpOpNeq)
+	fromClient  = direction(0)
+	fromReplica = direction(1)
+
+	// swapPorts leaves the checksum right.
+	swapPorts = nft.Of(nft.LoadTransport(first, 0, 2), nft.LoadTransport(second, 2, 2), store(second, 0, 2), store(first, 2, 2))
+)
+
+// rules is the table of one network and family, but for the elements of servers.
+func rules(n vip.Network, f kern.Family) nft.Ruleset {
+	mark := nftables.TypeMark
+	refused := kern.RefusedChain(n, f)
+	// IPVS has no service for it at this moment. Conntrack must not keep a connection that leads nowhere.
+	refused.Rules = slices.Insert(refused.Rules, 0, nft.Join(nft.SAddr(expr.CmpOpEq, standIns(f)), translated, nft.Drop))
+	return nft.Ruleset{Family: f.NF, Name: kern.Table,
+		Sets:   []nft.Set{{Name: mapMarks, Key: f.Type, Data: &mark}, kern.LeavingSet(f), kern.HairpinSet(n, f), kern.RefusedSet(f)},
+		Chains: slices.Concat(choosing(n, f), counting(f), []nft.Chain{refused, kern.HairpinChain(n, f)})}
+}
+
+// choosing are the chains that lead a connection's first packet through IPVS.
+func choosing(n vip.Network, f kern.Family) []nft.Chain {
+	anywhere := standIns(f).Addr().Next()
+	count := nft.Join(nft.Of(&expr.Meta{Key: expr.MetaKeyMARK, Register: first}), nft.Masked(spec.MarkKindMask, leastConn.kind), nft.Of(
+		&expr.Ct{Key: expr.CtKeyMARK, Register: first},
+		bits(binary.NativeEndian.AppendUint32(nil, ^reserved.MarkCounted), binary.NativeEndian.AppendUint32(nil, reserved.MarkCounted)),
+		&expr.Ct{Key: expr.CtKeyMARK, Register: first, SourceRegister: true}))
+	chosen := nft.DAddr(expr.CmpOpEq, netip.PrefixFrom(anywhere, anywhere.BitLen()))
+
+	// A quoted IPv4 header keeps its checksum: new kernels let rules correct only that of ICMP.
+	quoted := store(first, icmpHdr+f.Src, f.Len)
+	quoted.CsumType, quoted.CsumOffset = expr.CsumTypeInet, icmpCsum
+	return []nft.Chain{
+		nft.At(reserved.Choose, nft.Join(kern.Protocols, nft.Of(
+			f.LoadDst(first), markOfVIP, &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: first},
+			&expr.Immediate{Register: first, Data: anywhere.AsSlice()},
+			&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.AF), RegAddrMin: first}))),
+		nft.At(reserved.Chosen, nft.Join(chosen, nft.Of(loadVIP(f), f.StoreDst(first)), count)),
+		nft.At(reserved.Refuse, slices.Insert(kern.Refusals(n, f), 0,
+			nft.Join(translated, isNew, nft.Of(f.LoadSrc(first), standIn(f), f.StoreSrc(first)), nft.Accept))...),
+		nft.At(reserved.FromIPVS, nft.Join(nft.SAddr(expr.CmpOpEq, standIns(f)), nft.Of(loadClient(f), f.StoreSrc(first)))),
+		nft.At(reserved.IPVSErrors, nft.Join(nft.L4Proto(f.ICMP), nft.DAddr(expr.CmpOpEq, standIns(f)), translated,
+			nft.Of(loadClient(f), f.StoreDst(first), quoted))),
 	}
-	csum := func(op expr.CmpOp) nft.Rule {
-		return nft.Of(nft.LoadTransport(2, udpCsum, 2), &expr.Cmp{Op: op, Register: 2, Data: []byte{0, 0}})
+}
+
+// counting are the chains that show IPVS a packet as if it were an answer to the client's stand-in, and then undo that.
+func counting(f kern.Family) []nft.Chain {
+	toStandIn := nft.Of(loadClient(f), standIn(f), f.StoreDst(first))
+	flags := nft.LoadTransport(first, tcpFlags, 1)
+	hasAny := func(of byte) nft.Rule {
+		return nft.Join(isTCP, nft.Of(flags, bits([]byte{of}, []byte{0}), &expr.Cmp{Op: expr.CmpOpNeq, Register: first, Data: []byte{0}}))
 	}
-	errs, version, mask := []byte{3, 11, 12}, byte(0x45), byte(0xff) // unreachable, time exceeded, parameter problem; no options
+	// Nothing verifies the checksum before the flag is taken back.
+	setRST := func(to byte) nft.Rule {
+		return nft.Of(flags, bits([]byte{^byte(tcpRST)}, []byte{to}), store(first, tcpFlags, 1))
+	}
+	return []nft.Chain{
+		nft.At(reserved.Show,
+			nft.Join(counted, nft.Of(&expr.Verdict{Kind: expr.VerdictGoto, Chain: chainShow})),
+			nft.Join(hasAny(tcpSYN|tcpRST), fromReplica, nft.Of(loadVIP(f), markOfVIP), setRST(tcpRST), toStandIn)),
+		{Name: chainShow, Rules: []nft.Rule{
+			nft.Join(nft.L4Proto(unix.IPPROTO_SCTP), nft.Return),
+			nft.Join(established, fromClient, swapPorts, nft.Of(loadReplica(f), f.StoreSrc(first))),
+			nft.Join(established, toStandIn),
+		}},
+		nft.At(reserved.Shown, nft.Join(nft.DAddr(expr.CmpOpEq, standIns(f)), translated, established, nft.Jump(chainRestore))),
+		{Name: chainRestore, Rules: []nft.Rule{
+			nft.Join(fromClient, swapPorts, nft.Of(loadClient(f), f.StoreSrc(first), loadReplica(f), f.StoreDst(first)), nft.Return),
+			nft.Of(loadReplica(f), f.StoreSrc(first), loadClient(f), f.StoreDst(first)),
+			nft.Join(hasAny(tcpSYN), setRST(0)),
+		}},
+	}
+}
+
+// loadClient loads the client's address from conntrack.
+func loadClient(f kern.Family) expr.Any {
+	return nft.CTOrig{Key: keyOf(f, unix.NFT_CT_SRC_IP, unix.NFT_CT_SRC_IP6), Reg: first}
+}
+
+func loadVIP(f kern.Family) expr.Any {
+	return nft.CTOrig{Key: keyOf(f, unix.NFT_CT_DST_IP, unix.NFT_CT_DST_IP6), Reg: first}
+}
+
+func loadReplica(f kern.Family) expr.Any {
+	return nft.CTReply{Key: keyOf(f, unix.NFT_CT_SRC_IP, unix.NFT_CT_SRC_IP6), Reg: first}
+}
+
+func keyOf(f kern.Family, v4, v6 uint32) uint32 {
 	if f.V6 {
-		errs, version, mask = []byte{1, 2, 3, 4}, 0x60, 0xf0 // and packet too big
+		return v6
 	}
-	return []nft.Rule{
-		nft.Join(nft.L4Proto(unix.IPPROTO_TCP), flip(port, tcpCsum)),
-		// A UDP checksum of zero means none (RFC 768), and must stay zero.
-		nft.Join(nft.L4Proto(unix.IPPROTO_UDP), csum(expr.CmpOpNeq), flip(port, udpCsum)),
-		nft.Join(nft.L4Proto(unix.IPPROTO_UDP), csum(expr.CmpOpEq), flip(port, 0)),
-		nft.Join(nft.L4Proto(f.ICMP), kern.OneOf(nftables.TypeICMPType, nft.LoadTransport(2, 0, 1), errs...), nft.Of(
-			nft.LoadTransport(2, icmpHdr, 1),
-			&expr.Bitwise{SourceRegister: 2, DestRegister: 2, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte{version}}),
-			kern.OneOf(nftables.TypeInetProto, nft.LoadTransport(2, icmpHdr+f.Next, 1), unix.IPPROTO_TCP, unix.IPPROTO_UDP),
-			flip(icmpHdr+f.Hdr+quoted, icmpCsum)),
-	}
+	return v4
 }
 
-// flipMask is the bits of a port that are flipped. All zero or all one, they
-// stay.
-const flipMask = 0xf000
+// markOfVIP looks the loaded address up, and loads its mark.
+var markOfVIP = &expr.Lookup{SourceRegister: first, DestRegister: first, IsDestRegSet: true, SetName: mapMarks}
 
-// Flip is what the chains do to a client's port.
-func Flip(port uint16) uint16 {
-	if top := port & flipMask; top == 0 || top == flipMask {
-		return port
+// standIns has the addresses by which IPVS knows clients.
+func standIns(f kern.Family) netip.Prefix {
+	if f.V6 {
+		return reserved.StandIns6
 	}
-	return port ^ flipMask
+	return reserved.StandIns
 }
 
-// flip flips a client's port at an offset, and corrects the checksum at another; 0: there
-// is none.
-func flip(off, csum uint32) nft.Rule {
-	m := binary.BigEndian.AppendUint16(nil, flipMask)
-	zero := []byte{0, 0}
-	w := &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: off, Len: 2}
-	if csum != 0 {
-		w.CsumType, w.CsumOffset = expr.CsumTypeInet, csum
-	}
-	return nft.Of(
-		nft.LoadTransport(1, off, 2),
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 2, Len: 2, Mask: m, Xor: zero},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: 2, Data: zero},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: 2, Data: m},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xff, 0xff}, Xor: m},
-		w,
-	)
+// standIn replaces the first octet of the loaded address.
+func standIn(f kern.Family) expr.Any {
+	keep := slices.Repeat([]byte{0xff}, int(f.Len))
+	keep[0] = 0
+	return bits(keep, standIns(f).Addr().AsSlice())
+}
+
+// bits keeps some bits of the first register, and then flips some.
+func bits(keep, flip []byte) expr.Any {
+	return &expr.Bitwise{SourceRegister: first, DestRegister: first, Len: uint32(len(keep)), Mask: keep, Xor: flip}
+}
+
+// store writes to the transport header, and corrects no checksum.
+func store(reg, off, n uint32) *expr.Payload {
+	return &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: off, Len: n}
+}
+
+func direction(d byte) nft.Rule {
+	return nft.Of(&expr.Ct{Key: expr.CtKeyDIRECTION, Register: first}, &expr.Cmp{Op: expr.CmpOpEq, Register: first, Data: []byte{d}})
 }

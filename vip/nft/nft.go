@@ -66,7 +66,7 @@
 // was tried: reading the conntrack table walks its every bucket, 10 ms for each
 // VIP, which made loading 2,000 services take 30 s.) TCP needs no such help: a
 // new SYN replaces the entry of a refused one. SCTP over IPv6 can't be rejected
-// in a way that its clients understand (see refusals): there the local stack
+// in a way that its clients understand (see kern.Refusals): there the local stack
 // aborts the association, and its entry is forgotten after 10 s (nf_conntrack's
 // "closed"); a client that uses the same source port again within these may be
 // refused again.
@@ -97,7 +97,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -109,8 +108,8 @@ import (
 
 const (
 	mapVIPs    = "vips"
-	setLeaving = "leaving"
-	setHairpin = "hairpin"
+	setLeaving = kern.SetLeaving
+	setHairpin = kern.SetHairpin
 )
 
 // Config of a Dataplane. The zero value is ready.
@@ -237,14 +236,7 @@ func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Networ
 		}
 		sets[name] = es
 	}
-	for _, e := range sets[setHairpin] {
-		a, b, ok := pair(e.Key, f)
-		if !ok || a != b {
-			h.Fault = "set " + setHairpin + " has an element that is not ours"
-			continue
-		}
-		h.Locals = append(h.Locals, a)
-	}
+	kern.ReadHairpins(sets[setHairpin], f, h)
 	for _, e := range sets[mapVIPs] {
 		if a, ok := netip.AddrFromSlice(e.Key); ok {
 			s := get(a)
@@ -256,7 +248,7 @@ func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Networ
 	}
 	leaving := map[netip.Addr][]netip.Addr{}
 	for _, e := range sets[setLeaving] {
-		if v, b, ok := pair(e.Key, f); ok {
+		if v, b, ok := kern.Pair(e.Key, f); ok {
 			get(v)
 			leaving[v] = append(leaving[v], b)
 		}
@@ -286,15 +278,6 @@ func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Networ
 	return nil
 }
 
-func pair(key []byte, f kern.Family) (a, b netip.Addr, ok bool) {
-	if len(key) != int(2*f.Len) {
-		return a, b, false
-	}
-	a, _ = netip.AddrFromSlice(key[:f.Len])
-	b, ok = netip.AddrFromSlice(key[f.Len:])
-	return a, b, ok
-}
-
 // chainOf names a VIP's chain. A colon is not part of nft(8)'s identifiers.
 func chainOf(v netip.Addr) string { return "vip-" + strings.ReplaceAll(v.String(), ":", "_") }
 
@@ -313,10 +296,6 @@ func isServer(f kern.Family) func(string) bool {
 		a, ok := vipOf(name)
 		return ok && a.Is4() != f.V6 && name == chainOf(a)
 	}
-}
-
-func subnets(n vip.Network, f kern.Family) []netip.Prefix {
-	return slices.DeleteFunc(slices.Clone(n.Subnets), func(p netip.Prefix) bool { return p.Addr().Is4() == f.V6 })
 }
 
 // Apply implements vip.Dataplane.
@@ -375,69 +354,16 @@ func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 // rules is the table of one family, but for the chains and elements of servers.
 func rules(n vip.Network, f kern.Family) nft.Ruleset {
 	addr, verdict := f.Type, nftables.TypeVerdict
-	two := nftables.MustConcatSetType(addr, addr)
-	hairpin := nft.Set{Name: setHairpin, Key: two, Fixed: true}
-	for _, a := range kern.Locals(n, f) {
-		hairpin.Elems = append(hairpin.Elems, nft.Key(slices.Concat(a.AsSlice(), a.AsSlice())))
-	}
-	var refuse, self []nft.Rule
-	for _, p := range subnets(n, f) {
-		for _, r := range refusals(f) {
-			x := nft.L4Proto(r.proto)
-			if r.proto == unix.IPPROTO_SCTP {
-				x = nft.Join(x, nft.Of(nft.LoadTransport(1, sctpChunk, 1), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{sctpINIT}}))
-			}
-			for _, g := range n.Gateways {
-				if g.Is4() != f.V6 {
-					x = nft.Join(x, nft.Of(f.LoadDst(1), &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: g.AsSlice()}))
-				}
-			}
-			refuse = append(refuse, nft.Join(x, nft.DAddr(expr.CmpOpEq, p), nft.Of(&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: r.code})))
-		}
-	}
-	if a, ok := kern.Hairpin(n, f); ok {
-		self = []nft.Rule{nft.Join(nft.CTBits(expr.CtKeySTATUS, nft.IPSDstNAT, expr.CmpOpNeq), nft.Of(
-			f.LoadSrc(f.Reg(0)), f.LoadDst(f.Reg(1)),
-			&expr.Lookup{SourceRegister: f.Reg(0), SetName: setHairpin},
-			&expr.Immediate{Register: 1, Data: a.AsSlice()},
-			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.AF), RegAddrMin: 1}))}
-	}
 	return nft.Ruleset{Family: f.NF, Name: kern.Table, Keep: isServer(f),
-		Sets: []nft.Set{{Name: mapVIPs, Key: addr, Data: &verdict}, {Name: setLeaving, Key: two}, hairpin, kern.RefusedSet(f)},
+		Sets: []nft.Set{{Name: mapVIPs, Key: addr, Data: &verdict}, kern.LeavingSet(f), kern.HairpinSet(n, f), kern.RefusedSet(f)},
 		Chains: []nft.Chain{
 			nft.At(reserved.Balance, nft.Join(kern.Protocols, nft.Of(f.LoadDst(1),
 				&expr.Lookup{SourceRegister: 1, SetName: mapVIPs, IsDestRegSet: true}))), // register 0: the verdict
-			nft.At(reserved.Refuse, refuse...),
+			nft.At(reserved.Refuse, kern.Refusals(n, f)...),
 			kern.RefusedChain(n, f),
-			nft.At(reserved.Hairpin, self...),
+			kern.HairpinChain(n, f),
 		}}
 }
-
-// refusal is how chain input refuses a protocol: with a code of ICMP's
-// "destination unreachable" (RFC 792, RFC 4443).
-type refusal struct {
-	name        string
-	proto, code byte
-}
-
-// refusals of one family. UDP is refused with "port unreachable". SCTP ignores
-// that, but a client that just sent INIT takes "protocol unreachable" for an
-// abort (RFC 9260 section 10); ICMPv6 has no such code. All other SCTP is the
-// local stack's to answer: it aborts an association that it does not know,
-// which is how one ends whose backend was removed.
-func refusals(f kern.Family) []refusal {
-	if f.V6 {
-		return []refusal{{"udp", unix.IPPROTO_UDP, 4}}
-	}
-	return []refusal{{"udp", unix.IPPROTO_UDP, 3}, {"sctp", unix.IPPROTO_SCTP, 2}}
-}
-
-// The first chunk's type follows the common header of SCTP; INIT is always
-// alone in its packet (RFC 9260 sections 3 and 3.2).
-const (
-	sctpChunk = 12
-	sctpINIT  = 1
-)
 
 // setServers makes VIPs of one network as wanted, and returns an error for each.
 // New connections are balanced as wanted on all of them before anything of the
@@ -490,7 +416,7 @@ func setServers(ops []vip.SetServer) []error {
 // until then.
 type remains struct {
 	rules    []oldRule
-	flows    []flow
+	flows    []kern.Way
 	memories []netip.Addr // VIPs that remember no clients any more
 }
 
@@ -504,7 +430,7 @@ func (r remains) remove(f kern.Family) error {
 		return nil
 	}
 	nft.Grace()
-	if err := dropFlows(f, r.flows); err != nil {
+	if err := kern.DropFlows(f, r.flows); err != nil {
 		return err
 	}
 	t := kern.Begin(f)
@@ -515,7 +441,7 @@ func (r remains) remove(f kern.Family) error {
 		forget(t, f, v)
 	}
 	for _, x := range r.flows {
-		if err := kern.Del(t, f, setLeaving, x.key()); err != nil {
+		if err := kern.Del(t, f, setLeaving, x.Key()); err != nil {
 			return err
 		}
 	}
@@ -557,18 +483,18 @@ func setServer(t *nft.Tx, f kern.Family, op vip.SetServer, past *remains) error 
 		}
 	}
 	for _, b := range w.Drains() {
-		t.AddElems(setLeaving, nft.Key(flow{w.VIP, b}.key()))
+		t.AddElems(setLeaving, nft.Key(kern.Way{VIP: w.VIP, Backend: b}.Key()))
 	}
 	for _, b := range op.Removed() {
-		x := flow{w.VIP, b}
-		t.AddElems(setLeaving, nft.Key(x.key()))
+		x := kern.Way{VIP: w.VIP, Backend: b}
+		t.AddElems(setLeaving, nft.Key(x.Key()))
 		past.flows = append(past.flows, x)
 	}
 	for _, b := range takes {
 		if x, ok := op.Have.Backend(b); ok && x.Weight > 0 && op.Have.Fault == "" {
 			continue
 		}
-		if err := kern.Del(t, f, setLeaving, flow{w.VIP, b}.key()); err != nil {
+		if err := kern.Del(t, f, setLeaving, kern.Way{VIP: w.VIP, Backend: b}.Key()); err != nil {
 			return err
 		}
 	}
@@ -623,7 +549,7 @@ func delFamily(f kern.Family, ops []vip.DelServer) error {
 	var past remains
 	for _, op := range ops {
 		for _, b := range op.Have.Backends {
-			past.flows = append(past.flows, flow{op.Have.VIP, b.Addr})
+			past.flows = append(past.flows, kern.Way{VIP: op.Have.VIP, Backend: b.Addr})
 		}
 	}
 	if table {

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 )
 
 // port is where every server of the suite listens, in every protocol.
@@ -70,6 +71,10 @@ func newLab(t *testing.T, h Harness, n int, v6 bool) *lab {
 			Sh(t, "ip -n "+o+" route add "+a+"/128 dev "+dev)
 			Sh(t, "ip -n "+ns+" route add "+subnet6.String()+" via fe80::1 dev eth0 src "+a)
 		}
+	}
+	// The first server's packets come with their checksums, and the others get theirs as they leave.
+	if err := errors.Join(nltest.RealChecksums(o), nltest.RealChecksums(l.ns[1])); err != nil {
+		t.Fatal(err)
 	}
 	for i := 1; i < n; i++ {
 		serve(t, l.ns[i], strconv.Itoa(i))
@@ -327,6 +332,9 @@ func runTraffic(t *testing.T, h Harness) {
 		{"no_gap", 4, testNoGap, false},
 		{"one_source_port", 2, testOnePort, true},
 		{"path_mtu", 2, testPMTU, true},
+		{"first_datagram", 2, testFirstDatagram, true},
+		{"port_again", 3, testPortAgain, false},
+		{"least_conn", 3, testLeastConn, true},
 		{"sctp", 4, testSCTP, true},
 		{"policies", 4, testPolicies, h.Native},
 	} {

@@ -3,8 +3,6 @@
 
 #include "conntrack.h"
 
-const volatile bool has_ipvs; // the node's virtual IPs use IPVS
-
 // in_turn is 1 while no packet of a VXLAN device waits for the rules on this CPU.
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
@@ -24,13 +22,13 @@ static __always_inline void set_in_turn(bool is)
 static __always_inline bool may_arrive(void)
 {
 	const __u64 *t = only(&in_turn);
-	return !has_ipvs && t && *t;
+	return t && *t;
 }
 
-// is_accepted reports whether the rules have accepted packets like this one. leaves: it goes to another node.
-static __always_inline bool is_accepted(const struct packet *p, const struct tracked *c, bool leaves)
+// is_accepted reports whether the rules have accepted packets like this one.
+static __always_inline bool is_accepted(const struct packet *p, const struct tracked *c)
 {
 	if (p->proto == IPPROTO_TCP || c->assured)
 		return c->answered;
-	return (leaves || !has_ipvs) && (c->answered || (c->confirmed && !c->reply && !c->mark));
+	return c->answered || (c->confirmed && !c->reply && !c->mark);
 }

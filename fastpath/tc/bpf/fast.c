@@ -19,6 +19,7 @@ char __license[] SEC("license") = "GPL"; // bpf_skb_ct_lookup asks for it
 const volatile __u32 node_mark;
 const volatile __u32 node_table;
 #define NODE_MASK 0xffff
+#define KIND_MASK 0xf0000000
 
 // entered checks the connection of a packet that another node forwards from a published port. That
 // direction is in the node's conntrack zone, so c is what conntrack knows about the replies.
@@ -44,7 +45,7 @@ static __always_inline bool routed(struct __sk_buff *skb, const struct packet *p
 	if (c->mark && (c->mark & ~NODE_MASK) != node_mark)
 		return false;
 	const struct hop *r = route_to(skb, c->to.dst, c->reply ? table_of(c) : 0);
-	if (!r || r->dev == p->from || p->size > r->mtu || !is_accepted(p, c, r->dev == vxlan))
+	if (!r || r->dev == p->from || p->size > r->mtu || !is_accepted(p, c))
 		return false;
 	// Of what uses the egress link, only ports that are published on this node.
 	if ((p->from == way_out && (c->mark != node_mark || c->reply)) || (r->dev == way_out && (c->mark != node_mark || !c->reply)))
@@ -62,7 +63,7 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 	}
 	if (p->proto == IPPROTO_TCP && after_syn_ack(ct)) {
 		if (!c->assured) { // the programs need both directions to follow it
-			if (!c->mark && !c->reply && !same(&c->to, &p->flow))
+			if (!(c->mark & KIND_MASK) && !c->reply && !same(&c->to, &p->flow))
 				bar(&c->to, p->now);
 			const struct hop *back = route_to(skb, p->flow.src, table_of(c));
 			if (!back || !back->mtu)
@@ -123,7 +124,7 @@ static __always_inline __u32 prepare(struct __sk_buff *skb, struct packet *p)
 	p->flow = flow_of(h);
 	p->node = h->eth.h_source[4] << 8 | h->eth.h_source[5];
 	p->proto = h->ip.protocol;
-	if (p->proto == IPPROTO_UDP && (p->from != vxlan || (host_end && may_arrive()))) {
+	if (p->proto == IPPROTO_UDP && (p->from != vxlan || may_arrive())) {
 		p->size = split_size(skb, h, sizeof(h->udp));
 	} else if (p->proto == IPPROTO_TCP && (h = pulled(skb, sizeof(*h)))) {
 		p->size = split_size(skb, h, h->tcp.doff * 4);
@@ -191,11 +192,13 @@ int shoal_fast(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	}
 
+	if (!host_end && from != vxlan)
+		set_in_turn(true);
 	bool for_node = skb->pkt_type == PACKET_HOST;
 	if (host_end && from == vxlan && !received && for_node)
 		heard(skb);
 	int verdict = for_node && !skb->vlan_present ? forward(skb, from) : TC_ACT_UNSPEC;
-	if (!host_end || from != vxlan || verdict != TC_ACT_UNSPEC)
+	if (from != vxlan || verdict != TC_ACT_UNSPEC)
 		return verdict;
 	if (received)
 		return bpf_redirect(vxlan, BPF_F_INGRESS);

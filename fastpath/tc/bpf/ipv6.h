@@ -66,7 +66,7 @@ static __always_inline const struct hop *passes6(struct __sk_buff *skb, const st
 	const struct hop *r = route_to6(skb, &to->dst, p->now);
 	if (!r || r->dev == p->from || r->dev == way_out || p->size > r->mtu)
 		return NULL;
-	return is_accepted(p, c, r->dev == vxlan) && established(ct, c, p) ? r : NULL;
+	return is_accepted(p, c) && established(ct, c, p) ? r : NULL;
 }
 
 // prepare6 is prepare for IPv6. It is a function of its own, because it needs its own stack.
@@ -79,7 +79,7 @@ __noinline int prepare6(struct __sk_buff *skb, struct packet *p)
 	copy_words(&f, (void *)h + AT6(src), sizeof(f));
 	p->flow = digested(&f);
 	p->proto = h->proto;
-	if (p->proto == IPPROTO_UDP && (p->from != vxlan || (host_end && may_arrive()))) {
+	if (p->proto == IPPROTO_UDP && (p->from != vxlan || may_arrive())) {
 		p->size = split_size6(skb, h, sizeof(h->udp));
 	} else if (p->proto == IPPROTO_TCP && (h = pulled(skb, sizeof(*h)))) {
 		p->size = split_size6(skb, h, h->tcp.doff * 4);

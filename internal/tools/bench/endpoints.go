@@ -87,7 +87,7 @@ func (b *bench) planes(cfg *dataplane.Config) (end func(), err error) {
 	wires := vxlan.New(vxlan.Config{Instance: cfg.Instance, Notices: notices, FastPath: cfg.FastPath != nil})
 	cfg.Overlay, cfg.Watch = wires, wires.Watch
 	cfg.Ingress = ingressnft.New(ingressnft.Config{Instance: cfg.Instance, Notices: notices})
-	cfg.Policy = policynft.New(policynft.Config{Notices: notices, IPVS: b.dataPath == "ipvs"})
+	cfg.Policy = policynft.New(policynft.Config{Notices: notices})
 	return func() {
 		for _, end := range ends {
 			_ = end() // the process ends, and these with it

@@ -227,10 +227,10 @@ func (f Family) StoreSrc(reg uint32) expr.Any { return f.store(reg, f.Src) }
 func (f Family) StoreDst(reg uint32) expr.Any { return f.store(reg, f.Dst) }
 
 func (f Family) store(reg, off uint32) expr.Any {
-	e := &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: reg, Base: expr.PayloadBaseNetworkHeader, Offset: off,
-		Len: f.Len, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR}
-	if !f.V6 {
-		e.CsumType, e.CsumOffset = expr.CsumTypeInet, 10 // of the IPv4 header itself, RFC 791
+	if f.V6 {
+		return nft.StoreAddr6{Reg: reg, Offset: off}
 	}
-	return e
+	return &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: reg, Base: expr.PayloadBaseNetworkHeader, Offset: off,
+		Len: f.Len, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR,
+		CsumType: expr.CsumTypeInet, CsumOffset: 10} // of the IPv4 header itself, RFC 791
 }

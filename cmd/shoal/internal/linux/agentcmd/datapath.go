@@ -27,7 +27,7 @@ func pickFastPath(cfg *agent.Config, want string, notices *nl.Notices) (end func
 		cfg.FastPathReason = oneLine(err)
 		return func() error { return nil }
 	}
-	parts := tc.Config{Notices: notices, IPVS: cfg.VIP.Name() == "ipvs"}
+	parts := tc.Config{Notices: notices}
 	reason := "the kernel has eBPF with connection tracking"
 	if want == "network" {
 		reason += "; --fast-path network turns the host bypass off, and balancing in sockets"

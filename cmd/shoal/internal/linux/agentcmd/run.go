@@ -72,7 +72,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	ports := ingressnft.New(ingressnft.Config{Instance: cfg.Instance, Log: cfg.Log, Notices: notices})
 	defer ports.Close()
 	cfg.Ingress, cfg.Blocked, cfg.DropRules = ports, ports.Blocked, ports.DropRules
-	cfg.Policy = policynft.New(policynft.Config{Notices: notices, IPVS: cfg.VIP.Name() == "ipvs"})
+	cfg.Policy = policynft.New(policynft.Config{Notices: notices})
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
 	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
