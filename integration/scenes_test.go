@@ -54,6 +54,8 @@ func (st *stage) compare(ports, sizes []int) {
 	if !inVM {
 		return
 	}
+	st.says("shoal trace client one:7000/udp", "IPVS", "later packets there, without IPVS")
+	st.says("shoal doctor", "entries in 262144 buckets") // for the guest's 4 GB
 	st.Args = append(st.Args, "--data-path=nft")
 	for _, node := range []string{"node1", "node2"} {
 		st.restart(node)

@@ -61,7 +61,6 @@ const (
 
 var (
 	isTCP         = nft.L4Proto(unix.IPPROTO_TCP)
-	notTCP        = nft.Of(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, compare(expr.CmpOpNeq, unix.IPPROTO_TCP))
 	notSYN        = flags(tcpSYN|tcpACK, expr.CmpOpNeq, tcpSYN)
 	closes        = flags(tcpFIN|tcpRST, expr.CmpOpNeq, 0)
 	resetTCP      = nft.Of(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST})

@@ -55,9 +55,13 @@ func (c Conn) Create(left time.Duration) error {
 		sctp.AddRtAttr(ctaSCTPTagRev, be32(0))
 		attrs = append(attrs, info)
 	}
+	seen := uint32(ipsSeenReply | ipsAssured)
+	if c.Proto == unix.IPPROTO_UDP {
+		seen = ipsSeenReply // a full table may drop it: most flows have ended
+	}
 	var err error
 	for _, confirmed := range []uint32{IPSConfirmed, 0} { // a kernel takes only one of the two
-		status := vnl.NewRtAttr(vnl.CTA_STATUS, be32(confirmed|ipsSeenReply|ipsAssured))
+		status := vnl.NewRtAttr(vnl.CTA_STATUS, be32(confirmed|seen))
 		_, err = Request(family, unix.NFNL_SUBSYS_CTNETLINK, vnl.IPCTNL_MSG_CT_NEW,
 			unix.NLM_F_ACK|unix.NLM_F_CREATE|unix.NLM_F_EXCL, append(attrs, status)...)
 		if !errors.Is(err, unix.EBUSY) {

@@ -142,7 +142,8 @@ var (
 	EgressLinks  = netip.MustParsePrefix("241.0.0.0/8")
 	EgressLinks6 = netip.MustParsePrefix("fd53:686f:616c:2::/64")
 	// StandIns and StandIns6 have the addresses by which IPVS knows clients: theirs, with another first octet.
-	StandIns  = netip.MustParsePrefix("242.0.0.0/8")
+	// No real client has one of these.
+	StandIns  = netip.MustParsePrefix("0.0.0.0/8")
 	StandIns6 = netip.MustParsePrefix("100::/8")
 )
 

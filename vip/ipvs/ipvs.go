@@ -444,7 +444,7 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 	n := op.Want
 	if !kern.OnlyHairpins(op) {
-		if err := prepare(n); err != nil {
+		if err := prepare(n, d.log.With("network", n.Name)); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
 		}
 	}
@@ -471,8 +471,8 @@ func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 }
 
 // prepare makes a namespace ready for the rules.
-func prepare(n vip.Network) error {
-	finish, err := takeOver(n)
+func prepare(n vip.Network, log *slog.Logger) error {
+	finish, err := takeOver(n, log)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/netip"
 	"os"
 	"slices"
@@ -32,6 +33,8 @@ const (
 	flipMask = 0xf000
 	// maxPasses bounds how often the connections that began meanwhile are taken over under the old rules.
 	maxPasses = 3
+	// shorterUDP is how much sooner conntrack forgets a silent flow than IPVS did.
+	shorterUDP = 180 * time.Second
 )
 
 // Flip returns the port by which IPVS knew a client's port in earlier versions. It is its own inverse.
@@ -51,8 +54,8 @@ func flipAway(port uint16) uint16 {
 }
 
 // takeOver prepares the tables of an earlier version for the new rules. It must come before the settings.
-// It returns what ends the takeover after them.
-func takeOver(n vip.Network) (finish func() error, err error) {
+// It returns what ends the takeover after them. Connections that conntrack doesn't take must not hold that up.
+func takeOver(n vip.Network, log *slog.Logger) (finish func() error, err error) {
 	var old []kern.Family
 	for _, f := range kern.Families(n) {
 		flips, err1 := nft.ReadChain(f.NF, kern.Table, oldChain)
@@ -75,10 +78,8 @@ func takeOver(n vip.Network) (finish func() error, err error) {
 			continue
 		}
 		for range maxPasses {
-			if added, err := track(n, f); err != nil {
-				return nil, err
-			} else if added == 0 {
-				break
+			if added, err := track(n, f); err != nil || added == 0 {
+				break // the last pass reports errors
 			}
 		}
 	}
@@ -90,7 +91,7 @@ func takeOver(n vip.Network) (finish func() error, err error) {
 				return err
 			}
 			if _, err := track(n, f); err != nil {
-				return err
+				log.Warn("some connections from before the upgrade end, and their clients have to connect again", "error", err)
 			}
 		}
 		return nil
@@ -136,6 +137,11 @@ func track(n vip.Network, f kern.Family) (added int, err error) {
 	for _, o := range conns {
 		if _, ours := n.MarkOf(o.vip.Addr()); !ours || o.vip.Addr().Is6() != f.V6 || standIns(f).Contains(o.client.Addr()) {
 			continue
+		}
+		if o.proto == unix.IPPROTO_UDP {
+			if o.left -= shorterUDP; o.left <= 0 {
+				continue
+			}
 		}
 		c := o.tracked(n, f, remote(o.replica.Addr()))
 		if was, ok := known[key{c.Proto, c.Orig}]; ok && was.DstNAT {

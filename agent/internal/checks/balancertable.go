@@ -37,7 +37,7 @@ func fillFindings(entries, buckets int, err error) []doctor.Finding {
 	has := fmt.Sprintf("IPVS has %d entries in %d buckets", entries, buckets)
 	switch {
 	case err != nil:
-		return []doctor.Finding{doctor.Warn(err.Error(), "run 'shoal doctor' again")}
+		return []doctor.Finding{doctor.Warn(err.Error(), "see the agent's log")}
 	case buckets == 0:
 		return nil
 	case entries > overfull*buckets && buckets < 1<<20:

@@ -1,11 +1,11 @@
 package paths
 
 import (
-	"slices"
 	"context"
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 

@@ -13,6 +13,7 @@
 //	go run ./internal/tools/bench -volumes
 //	go run ./internal/tools/bench -failover
 //	go run ./internal/tools/bench -routes
+//	vm/run --steady -- bin/bench -instructions -data-path auto
 //
 // It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
 // page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
@@ -65,6 +66,7 @@ func main() {
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
 	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
 	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
+	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'vm/run --steady'")
 	// The two ends of -names, each a process of its own.
 	serve := flag.String("serve", "", "serve the table of names at this address")
 	ask := flag.String("ask", "", "ask the server at this address")
@@ -85,6 +87,8 @@ func main() {
 		}
 	case *onlyOverlay:
 		err = b.overlay()
+	case *onlyInstructions:
+		err = b.instructions()
 	case *onlyEncrypted:
 		err = b.encrypted()
 	case *onlyNames:

@@ -20,7 +20,7 @@ type comparison struct {
 
 const toDocker = "*direct, to Docker*"
 
-var comparisons = []comparison{
+var comparisons = append([]comparison{
 	{"one TCP stream", "Docker's overlay", "overlay", "--fast-path auto", oneStream, toDocker, "", false},
 	{"one TCP stream, as on Linux 6.12", "Docker's overlay", "overlay", "--fast-path 6.12", oneStream, toDocker, "", false},
 	{"one TCP stream, as on Linux 6.1", "Docker's overlay", "overlay", "--fast-path 6.1 ", oneStream, toDocker, "", false},
@@ -41,6 +41,19 @@ var comparisons = []comparison{
 	{"HTTPS requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/1.1, kept | HAProxy", false},
 	{"HTTP/2 requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/2, kept | HAProxy", false},
 	{"move of a volume", "tar", "volumes", "2 GB", "s", "`shoal volume move`", "`tar", true},
+}, instructionRows()...)
+
+// instructionRows are the comparisons of default settings with a Swarm.
+func instructionRows() (rows []comparison) {
+	for _, kernel := range []string{"6.1", "6.12"} {
+		for _, way := range []string{byVIP, byOwnPort, byOtherPort} {
+			for _, op := range [][2]string{{"new", opConnection}, {"kept", opKept}, {"UDP", opUDP}} {
+				rows = append(rows, comparison{fmt.Sprintf("%s, %s: instructions on %s", way, op[0], kernel), "Swarm", "swarm",
+					"Linux " + kernel + ",", op[1], way + ": Shoal |", "", false})
+			}
+		}
+	}
+	return rows
 }
 
 // verdict says how many times as good as a peer Shoal is.

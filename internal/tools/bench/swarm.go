@@ -13,6 +13,7 @@ import (
 type swarm struct {
 	dir            string
 	daemons        []docker
+	flags          string // of the daemons
 	version        string
 	client, server place
 }
@@ -34,7 +35,7 @@ func (s *swarm) start(b *bench) (err error) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return err
 		}
-		d, err := dockerdIn(dir, image, []string{"nsenter", "--net=" + b.ns(name).path()}, "--cgroup-parent /"+filepath.Base(s.dir))
+		d, err := dockerdIn(dir, image, []string{"nsenter", "--net=" + b.ns(name).path()}, s.flags+" --cgroup-parent /"+filepath.Base(s.dir))
 		if s.daemons = append(s.daemons, d); err != nil {
 			return err
 		}
