@@ -613,9 +613,9 @@ func (w *walk) balance() (done bool, next *hop) {
 	to := bs[w.p.Pick%len(bs)]
 	w.p.SetDst(netip.AddrPortFrom(to, 0))
 	w.step("IPVS", "destination becomes "+nft.End(w.p.Dst()), fmt.Sprintf("virtual server of mark %#x", w.p.Mark))
-	later := "conntrack sends the connection's later packets there, without IPVS"
+	later := "sends the connection's later packets there, without IPVS"
 	if w.p.CTMark&reserved.MarkCounted != 0 {
-		later = "conntrack sends the connection's later packets there, and IPVS counts it for least-conn"
+		later = "sends the connection's later packets there, and IPVS counts it for least-conn"
 	}
 	w.step("conntrack", later, "")
 	w.p.Mark = w.p.CTMark & spec.MarkKindMask
