@@ -44,7 +44,7 @@ var (
 	// ctEgressHere matches connections that leave by this node.
 	ctEgressHere = nft.Of(loadCTMark, compare(expr.CmpOpEq, u32(reserved.MarkFloating)...))
 	// ctFirst matches a connection's first packet. Later ones have their translation, even without a reply.
-	ctFirst = r(ctNew, nft.CTBits(expr.CtKeySTATUS, ipsConfirmed, expr.CmpOpEq))
+	ctFirst = r(ctNew, nft.CTBits(expr.CtKeySTATUS, nft.IPSConfirmed, expr.CmpOpEq))
 )
 
 // addEgress adds the sets, chains and rules for egress addresses to a network's table.

@@ -55,7 +55,6 @@ const (
 // Values that golang.org/x/sys/unix lacks (linux/netfilter/nf_tables.h, nf_conntrack_common.h).
 const (
 	dynsetDelete = 2
-	ipsConfirmed = 1 << 3
 	ipsSrcNAT    = 1 << 4
 )
 

@@ -113,8 +113,8 @@ func u32(v uint32) []byte { return native.AppendUint32(nil, v) }
 var (
 	ctNotDNAT  = nft.CTBits(expr.CtKeySTATUS, nft.IPSDstNAT, expr.CmpOpEq)
 	ctNew      = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
-	ctOriginal = ctDirection(0)
-	ctReply    = ctDirection(1)
+	ctOriginal = nft.CTDirection(0)
+	ctReply    = nft.CTDirection(1)
 	ctOurs     = nft.Rule{Exprs: []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: u32(spec.MarkKindMask), Xor: u32(0)},
@@ -147,13 +147,6 @@ func (f fam) reject() nft.Rule {
 		return nft.Of(&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: 4})
 	}
 	return nft.Of(&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: 3})
-}
-
-func ctDirection(d byte) nft.Rule {
-	return nft.Rule{Exprs: []expr.Any{
-		&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{d}},
-	}}
 }
 
 // fromMAC looks the sender's MAC up in a map, into register 1.

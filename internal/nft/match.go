@@ -174,3 +174,8 @@ func Masked(mask, value uint32) Rule {
 	return Of(&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: u32(mask), Xor: u32(0)},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: u32(value)})
 }
+
+// CTDirection matches the packets of a connection's original direction, 0, or of its replies, 1.
+func CTDirection(d byte) Rule {
+	return Of(&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{d}})
+}

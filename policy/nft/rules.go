@@ -125,10 +125,6 @@ const (
 
 var ctEstablished = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED, expr.CmpOpNeq)
 
-func ctDirection(d byte) nft.Rule {
-	return nft.Of(&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{d}})
-}
-
 // addrRegs is how many registers an address takes.
 func addrRegs(v6 bool) uint32 {
 	if v6 {
@@ -166,7 +162,7 @@ func ruleset(n policy.Network) nft.Ruleset {
 		}
 	}
 	unlisted := []nft.Rule{
-		r(ctEstablished, ctDirection(0), goTo(chainRefuse)),
+		r(ctEstablished, nft.CTDirection(0), goTo(chainRefuse)),
 		r(ctEstablished, nft.Accept),
 		goTo(chainRefuse),
 	}

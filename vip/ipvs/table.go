@@ -43,8 +43,8 @@ var (
 	isNew       = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
 	established = nft.CTBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED, expr.CmpOpNeq)
 	counted     = nft.CTBits(expr.CtKeyMARK, reserved.MarkCounted, expr.CmpOpNeq)
-	fromClient  = direction(0)
-	fromReplica = direction(1)
+	fromClient  = nft.CTDirection(0)
+	fromReplica = nft.CTDirection(1)
 
 	// swapPorts leaves the checksum right.
 	swapPorts = nft.Of(nft.LoadTransport(first, 0, 2), nft.LoadTransport(second, 2, 2), store(second, 0, 2), store(first, 2, 2))
@@ -162,8 +162,4 @@ func bits(keep, flip []byte) expr.Any {
 // store writes to the transport header, and corrects no checksum.
 func store(reg, off, n uint32) *expr.Payload {
 	return &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: off, Len: n}
-}
-
-func direction(d byte) nft.Rule {
-	return nft.Of(&expr.Ct{Key: expr.CtKeyDIRECTION, Register: first}, &expr.Cmp{Op: expr.CmpOpEq, Register: first, Data: []byte{d}})
 }

@@ -3,6 +3,7 @@ package kern
 import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/nft"
 )
@@ -31,17 +32,7 @@ func Del(t *nft.Tx, f Family, set string, key []byte) error {
 	return err
 }
 
-// Protocols matches the transport protocols that are balanced.
-var Protocols = OneOf(nftables.TypeInetProto, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, protocols...)
-
-// OneOf loads an octet into the first register, or the second if load does, and looks it up in a set of the rule's own.
-func OneOf(key nftables.SetDatatype, load expr.Any, octets ...byte) nft.Rule {
-	o := &nft.Own{Source: 1, Key: key}
-	if p, ok := load.(*expr.Payload); ok {
-		o.Source = p.DestRegister
-	}
-	for _, b := range octets {
-		o.Elems = append(o.Elems, nft.Key([]byte{b}))
-	}
-	return nft.Of(load, o)
-}
+// Protocols matches the transport protocols that are balanced. Everything else, ping above all, is answered by the
+// namespace itself.
+var Protocols = nft.Of(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, &nft.Own{Source: 1, Key: nftables.TypeInetProto,
+	Elems: nft.Keys([]byte{unix.IPPROTO_TCP}, []byte{unix.IPPROTO_UDP}, []byte{unix.IPPROTO_SCTP})})

@@ -31,10 +31,6 @@ const Table = vip.Table
 // Label marks an IPv4 address on lo as a VIP of ours (ip-address(8), label).
 const Label = reserved.LabelVIP
 
-// protocols are balanced; everything else, ping above all, is answered by the namespace
-// itself.
-var protocols = []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
-
 // Family is what differs between IPv4 and IPv6.
 type Family struct {
 	V6   bool
@@ -44,15 +40,13 @@ type Family struct {
 	Len  uint32               // of an address, octets
 	Src  uint32               // offset of the source address in the IP header
 	Dst  uint32               // offset of the destination address
-	Hdr  uint32               // length of an IP header without options
-	Next uint32               // offset of the protocol number in it
 	ICMP byte                 // protocol number of ICMP
 }
 
 // The two families.
 var (
-	V4 = Family{false, unix.AF_INET, nftables.TableFamilyIPv4, nftables.TypeIPAddr, 4, 12, 16, 20, 9, unix.IPPROTO_ICMP}
-	V6 = Family{true, unix.AF_INET6, nftables.TableFamilyIPv6, nftables.TypeIP6Addr, 16, 8, 24, 40, 6, unix.IPPROTO_ICMPV6}
+	V4 = Family{false, unix.AF_INET, nftables.TableFamilyIPv4, nftables.TypeIPAddr, 4, 12, 16, unix.IPPROTO_ICMP}
+	V6 = Family{true, unix.AF_INET6, nftables.TableFamilyIPv6, nftables.TypeIP6Addr, 16, 8, 24, unix.IPPROTO_ICMPV6}
 )
 
 // Of returns the family of an address.
