@@ -102,6 +102,9 @@ func run(m *testing.M) int {
 	if err := leftover.Sweep("lab", removeLab); err != nil {
 		fmt.Fprintln(os.Stderr, "labs of an earlier run:", err)
 	}
+	if err := weighTasks(); err != nil {
+		fmt.Fprintln(os.Stderr, "the tasks keep their default share of the processors:", err)
+	}
 	defer func() {
 		if err := theLab.remove(); err != nil {
 			fmt.Fprintln(os.Stderr, err)

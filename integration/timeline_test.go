@@ -36,11 +36,28 @@ func (s *timeline) drain(node, service string) {
 func (s *timeline) lostNothing(name, output string, atLeast int) {
 	s.Helper()
 	if l := s.parseLoad(output); l.Failed > 0 || l.OK < atLeast {
-		s.Errorf("%s: %d of %d requests failed: %v\n%s\n%s",
-			name, l.Failed, l.Requests, l.Errors, output, strings.Join(s.log, "\n"))
+		s.Errorf("%s: %d of %d requests failed: %v%s\n%s\n%s",
+			name, l.Failed, l.Requests, l.Errors, s.when(l), output, strings.Join(s.log, "\n"))
 	} else {
 		s.Logf("%s: %d requests", name, l.OK)
 	}
+}
+
+// when returns the times of a load's failures, and the last step that began before the first.
+func (s *timeline) when(l load) string {
+	if len(l.Failures) == 0 {
+		return ""
+	}
+	at := func(seconds float64) string {
+		return clock(l.Started.Add(time.Duration(seconds * float64(time.Second))))
+	}
+	first, step := at(l.Failures[0]), "none"
+	for _, line := range s.log {
+		if line < first {
+			step = line
+		}
+	}
+	return fmt.Sprintf(", from %s to %s; the step: %s", first, at(l.LastFailure), step)
 }
 
 // awaitNoReplicaOn waits until no replica of a service runs on a node.

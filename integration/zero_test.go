@@ -52,8 +52,11 @@ func testNoRequestIsLost(t *testing.T, s site) {
 	}
 	st.note("and is back")
 	s.awaitRunning("web", 4)
-	s.restart("node1", "node2", "node3", "node4")
-	st.note("all agents have been started anew, one after the other")
+	for _, node := range []string{"node1", "node2", "node3", "node4"} {
+		st.note("the agent of " + node + " starts anew")
+		s.restart(node)
+	}
+	st.note("all agents are back")
 
 	for name := range loads {
 		s.ok("node1", "shoal stop %s", name)
