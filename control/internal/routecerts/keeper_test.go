@@ -114,7 +114,7 @@ func TestClusterCASignsRenewsAndRemoves(t *testing.T) {
 	m.serve("shop", "*.shop.org")
 	first := m.await("*.shop.org", isIssued).Issued
 	ca, err := m.keeper.Authority(t.Context())
-	if err != nil || strings.Contains(string(ca), "KEY") {
+	if err != nil || strings.Contains(string(ca), "PRIVATE KEY") {
 		t.Fatalf("the CA: %v\n%s", err, ca)
 	}
 	roots := x509.NewCertPool()
